@@ -61,6 +61,14 @@ def children_of(pid: int) -> list[int]:
     return found
 
 
+def complete_lines(log: Path) -> list[str]:
+    """The lines of a log that a process still writes to. A line without its end is left out.
+
+    Linux shows a reader the first part of a write that crosses a page, even if it was one system call.
+    """
+    return [line.decode() for line in log.read_bytes().split(b"\n")[:-1]]
+
+
 def tail(log: Path | None, lines: int = 15) -> str:
     """The end of a log, to go into an error."""
     if log is None or not log.exists():

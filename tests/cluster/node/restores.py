@@ -13,6 +13,7 @@ import yaml
 from tests.cluster.node.site import NodeSite
 from tests.cluster.operator.site import RESTORES
 from tests.harness.kubernetes import account_logins
+from tests.harness.process import complete_lines
 from tests.servers.policies.site import paste
 
 from bao_backup.adapters.kubernetes.api.names import RESTORE_COMPONENT, service_account_name
@@ -98,8 +99,7 @@ class RestoreSite:
     def submissions(self, cluster: str) -> int:
         """How often the restores of a cluster have begun to send OpenBao a snapshot."""
         role = self.role_of(cluster)["restore"]["jwtAuthRole"]
-        lines = self._audit.read_text(encoding="utf-8").splitlines()
-        calls = [json.loads(line) for line in lines]
+        calls = [json.loads(line) for line in complete_lines(self._audit)]
         return sum(
             call["type"] == "request"
             and call["request"]["operation"] == "update"

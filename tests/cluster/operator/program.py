@@ -14,7 +14,7 @@ from typing import Any, Self
 from tests.core.admission.lists import ALLOW_EVERYTHING
 from tests.harness import client
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, free_ports, wait_until
+from tests.harness.process import ServerProcess, complete_lines, free_ports, wait_until
 
 IMAGE = "registry.example/bao-backup:test"
 #: What is in a log only where the program itself is wrong.
@@ -105,8 +105,7 @@ class Operator:
         """Its log so far, line by line."""
         if not self.log.exists():
             return []
-        written = self.log.read_text(encoding="utf-8").splitlines()
-        return [json.loads(line) for line in written if line.startswith("{")]
+        return [json.loads(line) for line in complete_lines(self.log) if line.startswith("{")]
 
     def said(self, reason: str, cluster: str = "") -> list[str]:
         """The logged messages with this reason, optionally about one cluster ("namespace/name")."""
@@ -126,9 +125,7 @@ class Operator:
     def check_log(self) -> None:
         """Raise HarnessError with the first defect in the log, if there is one."""
         text = self.log.read_text(encoding="utf-8") if self.log.exists() else ""
-        at = min(
-            (at for word in ("Traceback", '"InternalError"') if (at := text.find(word)) >= 0), default=-1
-        )
+        at = min((at for word in DEFECTS if (at := text.find(word)) >= 0), default=-1)
         if at >= 0:
             raise HarnessError(f"{self.name} has a defect: {text[max(0, at - 500) : at + 3000]}")
 

@@ -21,7 +21,7 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import control_plane_commands, kubeconfig
 from tests.harness.kubernetes.control_plane_commands import Settings
 from tests.harness.node.network import Network
-from tests.harness.process import ServerProcess, free_ports, wait_until
+from tests.harness.process import ServerProcess, complete_lines, free_ports, wait_until
 from tests.harness.running import Running
 
 
@@ -282,7 +282,7 @@ class ControlPlane(Running):
         """
         if self.audit_log is None:
             raise HarnessError("this control plane writes no audit log: audit=True")
-        events = [json.loads(line) for line in self.audit_log.read_text(encoding="utf-8").splitlines()]
+        events = [json.loads(line) for line in complete_lines(self.audit_log)]
         return [
             event
             for event in events

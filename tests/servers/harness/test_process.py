@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, free_ports, wait_until
+from tests.harness.process import ServerProcess, complete_lines, free_ports, wait_until
 
 FOREVER = "import time\nprint('up', flush=True)\ntime.sleep(600)"
 STUBBORN = f"import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n{FOREVER}"
@@ -117,6 +117,15 @@ def test_outlives_the_thread(tmp_path: Path) -> None:
     process.wait_ready(lambda: is_up(process), seconds=10)
     assert process.running
     process.stop()
+
+
+def test_a_log_is_read_in_complete_lines(tmp_path: Path) -> None:
+    """Wherever a write has got to, also in the middle of a character, a reader gets no part of a line."""
+    lines = ['{"message": "first"}', '{"message": "größer"}']
+    written = "".join(f"{line}\n" for line in lines).encode()
+    for end in range(len(written) + 1):
+        (tmp_path / "log").write_bytes(written[:end])
+        assert complete_lines(tmp_path / "log") == lines[: written[:end].count(b"\n")]
 
 
 def test_free_ports() -> None:
