@@ -394,8 +394,7 @@ class InOpenBao(OverHttp):
         wait_until("another leader", lambda: self.cluster.find_leader() not in (None, before), seconds=30)
 
     def seal(self) -> None:
-        for node in [*self.cluster.standbys(), self.cluster.leader()]:
-            self.cluster.seal(node)
+        self.cluster.seal_all()
 
     def stop(self) -> None:
         for node in self.cluster.nodes:

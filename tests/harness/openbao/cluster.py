@@ -176,12 +176,26 @@ class RaftCluster(Running):
         self.unseal(node)
 
     def seal(self, node: RaftNode) -> None:
-        """Seal a node; a standby is restarted instead, because only a leader accepts the call."""
+        """Seal a node; a standby is restarted instead, because only a leader accepts the call.
+
+        A leader needs its quorum for that: see `seal_all`.
+        """
         if node.health() == ACTIVE:
             _checked(node.request("PUT", "sys/seal", token=self.root_token), f"seal {node.name}")
         else:
-            # Killed, since one that has just stepped down takes 10 s to end by itself.
+            self._restart([node])
+
+    def seal_all(self) -> None:
+        """Seal every node, the leader first: without its standbys it steps down, and fails the call."""
+        leader = self.wait_for_leader()
+        self.seal(leader)
+        self._restart([node for node in self.nodes if node is not leader and node.process.running])
+
+    def _restart(self, nodes: list[RaftNode]) -> None:
+        # Killed, since one that has just stepped down takes 10 s to end by itself.
+        for node in nodes:
             node.process.kill()
+        for node in nodes:
             node.start()
 
     def unseal(self, node: RaftNode) -> None:

@@ -58,11 +58,11 @@ def test_failover(openbao_cluster: RaftCluster) -> None:
 
 def test_seal(openbao_cluster: RaftCluster) -> None:
     """Sealed nodes report it, and are unsealed again."""
-    leader, standby = openbao_cluster.leader(), openbao_cluster.standbys()[0]
+    standby = openbao_cluster.standbys()[0]
     openbao_cluster.seal(standby)
     assert standby.health() == SEALED
-    openbao_cluster.seal(leader)
-    assert leader.health() == SEALED
+    openbao_cluster.seal_all()
+    assert {node.health() for node in openbao_cluster.nodes} == {SEALED}
     openbao_cluster.heal()
     assert all(node.unsealed for node in openbao_cluster.nodes)
 
