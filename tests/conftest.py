@@ -1,6 +1,8 @@
-"""What all tests share: the fixtures of real servers, and that no machine is asked for its identity."""
+"""What all tests share: the fixtures of real servers, and settings that make all machines alike."""
 
 import os
+
+from hypothesis import HealthCheck, settings
 
 pytest_plugins = [
     "tests.random_order",
@@ -14,3 +16,7 @@ pytest_plugins = [
 
 # A test that is about it names a stand-in; elsewhere nobody waits for a service that is not there.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+
+# The time to make or to run an example depends on the machine, so it fails no property.
+settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")

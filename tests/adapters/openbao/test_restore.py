@@ -98,7 +98,7 @@ def test_accepted(*, force: bool, path: str, script: Script, tmp_path: Path) -> 
     assert "x-vault-namespace" not in seen.headers
 
 
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=25)
 @given(
     sizes=st.lists(
         st.sampled_from([0, 1, 7, 1000, HELD_BACK - 1, HELD_BACK, HELD_BACK + 1, 200_000, 1 << 20]),

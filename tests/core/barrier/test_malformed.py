@@ -5,7 +5,7 @@ from __future__ import annotations
 from base64 import b64encode
 
 import msgspec
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from tests.core.barrier.test_genuine import AES, KEY, RECORDS, keyring, sealed
 
@@ -37,7 +37,6 @@ FIELDS = st.fixed_dictionaries(
 )
 
 
-@settings(deadline=None)
 @given(FIELDS)
 def test_a_keyring_of_any_content(content: object) -> None:
     """It is a valid keyring, or it is refused."""
@@ -46,7 +45,6 @@ def test_a_keyring_of_any_content(content: object) -> None:
     assert found is None or found.decrypt(b"core/x", b"") is None
 
 
-@settings(deadline=None)
 @given(path=st.sampled_from(sorted(RECORDS)), place=st.integers(0, 200), bit=st.integers(0, 7))
 def test_one_changed_bit_closes_a_record(path: bytes, place: int, bit: int) -> None:
     """Anywhere in the value, but for plain ones, which are closed anyway."""

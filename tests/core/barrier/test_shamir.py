@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from bao_backup.core.barrier.shamir import combine, split
 
 
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=50)
 @given(secret=st.binary(min_size=1, max_size=8), data=st.data())
 def test_every_subset_of_the_threshold_gives_the_secret(secret: bytes, data: st.DataObject) -> None:
     """All subsets, in any order; one share fewer does not."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from bao_backup.core.schedule.wakeups import WakeupQueue
@@ -19,7 +19,6 @@ CALLS = st.one_of(
 )
 
 
-@settings(deadline=None)
 @given(st.lists(CALLS, max_size=40))
 def test_like_a_table(calls: list[tuple[str, str, datetime]]) -> None:
     """Whatever is called, it behaves as a table of one moment for each name."""

@@ -7,7 +7,7 @@ import struct
 from itertools import pairwise
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from tests.core.snapshot.archives import GENUINE, MOUNT, cut, prove, records_of, state_of
 
@@ -337,7 +337,6 @@ def test_large_value() -> None:
     ),
     sizes=st.lists(st.integers(0, 200), max_size=40),
 )
-@settings(deadline=None)
 def test_pieces(state: bytes, sizes: list[int]) -> None:
     """Any bytes in any pieces give the same inventory, and its areas add up to the total."""
     inventory = read(state, *sizes)

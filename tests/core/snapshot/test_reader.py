@@ -151,7 +151,7 @@ def test_a_flip_that_only_spells_the_same_content_differently_changes_nothing_in
 
 
 @given(sizes=st.lists(st.integers(0, 5000), max_size=40))
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 def test_pieces(sizes: list[int]) -> None:
     """A genuine snapshot reads the same in pieces of any sizes."""
     assert prove(SNAPSHOT, sizes=sizes) == prove(SNAPSHOT)
@@ -162,7 +162,6 @@ def test_pieces(sizes: list[int]) -> None:
     level=st.sampled_from([0, 6]),
     sizes=st.lists(st.integers(0, 300), max_size=30),
 )
-@settings(deadline=None)
 def test_built_and_read(records: list[Record], level: int, sizes: list[int]) -> None:
     """An archive that was built here is read back, in any pieces."""
     servers = (

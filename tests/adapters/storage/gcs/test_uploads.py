@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.contracts.storage.operations import MIB, StopError, blocks
 from tests.harness.certificates import Authority
@@ -112,7 +112,7 @@ def test_goes_on(befalls: Befalls, nth: int) -> None:
         put(service, 18)
 
 
-@settings(max_examples=25, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+@settings(max_examples=25)
 @given(
     befalls=st.lists(st.sampled_from([Befalls.NOTHING, *HARMLESS]), max_size=4),
     sizes=st.lists(st.integers(0, 3 * MIB), max_size=6),

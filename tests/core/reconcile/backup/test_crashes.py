@@ -189,5 +189,5 @@ class Life(RuleBasedStateMachine):
         assert world.status.consecutive_failures == 0
 
 
-Life.TestCase.settings = settings(max_examples=60, stateful_step_count=25, deadline=None)
+Life.TestCase.settings = settings(max_examples=60, stateful_step_count=25)
 TestLife = pytest.mark.thorough(Life.TestCase)

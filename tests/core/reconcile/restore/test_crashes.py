@@ -218,5 +218,5 @@ class Life(RuleBasedStateMachine):
         super().teardown()
 
 
-Life.TestCase.settings = settings(max_examples=100, stateful_step_count=30, deadline=None)
+Life.TestCase.settings = settings(max_examples=100, stateful_step_count=30)
 TestLife = pytest.mark.thorough(Life.TestCase)
