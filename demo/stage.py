@@ -16,7 +16,8 @@ import yaml
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, create_token
 from tests.harness.openbao.server_program import OPENBAO, program
-from tests.harness.process import free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import wait_until
 
 from demo.animation import WIDTH
 from demo.recording import Command, Recording, record

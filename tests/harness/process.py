@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -30,15 +29,6 @@ os.execvpe(sys.argv[2], sys.argv[2:], os.environ)
 
 #: "Parent" above is the thread that starts the process, so all are started by one that stays.
 _starter = ThreadPoolExecutor(1, thread_name_prefix="starts-servers")
-
-
-def free_ports(count: int) -> list[int]:
-    """TCP ports that are free on loopback now, all different."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
 
 
 def wait_until(

@@ -9,7 +9,7 @@ import sys
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment
-from tests.harness.process import free_ports
+from tests.harness.ports import free_ports
 
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of
 from bao_backup.cli.selection.manager import load

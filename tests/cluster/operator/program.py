@@ -14,7 +14,8 @@ from typing import Any, Self
 from tests.core.admission.lists import ALLOW_EVERYTHING
 from tests.harness import client
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, complete_lines, free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess, complete_lines, wait_until
 
 IMAGE = "registry.example/bao-backup:test"
 #: What is in a log only where the program itself is wrong.

@@ -21,7 +21,8 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import control_plane_commands, kubeconfig
 from tests.harness.kubernetes.control_plane_commands import Settings
 from tests.harness.node.network import Network
-from tests.harness.process import ServerProcess, complete_lines, free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess, complete_lines, wait_until
 from tests.harness.running import Running
 
 

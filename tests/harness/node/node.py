@@ -20,7 +20,8 @@ from tests.harness.node import machine as node_machine
 from tests.harness.node import remains as node_remains
 from tests.harness.node.files import Places
 from tests.harness.node.network import Network
-from tests.harness.process import ServerProcess, free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess, wait_until
 from tests.harness.running import Running
 
 #: As an administrator puts them on each node.

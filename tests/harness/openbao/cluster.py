@@ -18,7 +18,8 @@ from tests.harness.client import Answer
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, Place, RaftNode
 from tests.harness.openbao.server_program import ServerProgram, of_binary
-from tests.harness.process import free_ports, tail, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import tail, wait_until
 from tests.harness.running import Running
 
 #: A name in every certificate that no resolver knows: for clients that are told the server's name.

@@ -15,6 +15,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from tests.harness.errors import HarnessError
+from tests.harness.ports import free_ports
 from tests.harness.running import Running
 
 #: Small, so that a server notices soon that nobody takes its bytes. Without it, megabytes of a stream
@@ -91,7 +92,7 @@ class TcpProxy(Running):
         #: How many bytes were passed each way.
         self.passed = dict.fromkeys(Way, 0)
         self.host = host
-        self.port = port
+        self.port = port if port or path else free_ports(1)[0]
         self.path = path
         self.come_back()
 
@@ -163,7 +164,6 @@ class TcpProxy(Running):
             listener = socket.socket()
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             listener.bind((self.host, self.port))
-            self.port = listener.getsockname()[1]
         listener.listen(64)
         self._listener = listener
         self._run(self._accept, listener)

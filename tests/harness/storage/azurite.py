@@ -21,7 +21,8 @@ from xml.etree import ElementTree as ET
 from tests.harness import client
 from tests.harness.certificates import Authority
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, free_ports
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess
 from tests.harness.running import Running
 
 ACCOUNT = "testaccount"

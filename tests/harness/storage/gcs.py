@@ -12,7 +12,8 @@ from urllib.parse import quote, urlencode
 
 from tests.harness import client
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, free_ports
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess
 from tests.harness.running import Running
 
 

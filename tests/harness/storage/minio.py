@@ -16,7 +16,8 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.pbkdf2 import PBKDF2HMAC
 from tests.harness.certificates import LOOPBACK, Authority
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, free_ports
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess
 from tests.harness.running import Running
 from tests.harness.storage.s3 import REGION, S3, Keys
 

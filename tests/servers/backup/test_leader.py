@@ -9,7 +9,8 @@ from contextlib import ExitStack
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import SEALED, RaftNode
-from tests.harness.process import free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy
 from tests.servers.places import BucketPlace, Place, assert_backup, assert_failed, assert_untouched
 from tests.servers.program import PART, Running, Site

@@ -12,7 +12,8 @@ import pytest
 from tests.harness import client
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.process import children_of, free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import children_of, wait_until
 from tests.servers.places import Place
 from tests.servers.program import Running, Site
 

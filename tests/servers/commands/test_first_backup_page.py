@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import os
-import socket
 import sys
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
 from tests.harness.page import Terminal, blocks_of, not_printed, with_values
-from tests.harness.process import free_ports
+from tests.harness.ports import free_ports
 from tests.project.tree import ROOT
 
 pytestmark = pytest.mark.servers
@@ -23,10 +21,8 @@ ASKED = "to go on (anything else ends it):"
 
 def port_with_a_free_neighbour() -> int:
     """The server also uses the next port."""
-    for port in free_ports(50):
-        with suppress(OSError), socket.create_server(("127.0.0.1", port + 1)):
-            return port
-    raise AssertionError("no two ports beside one another are free")
+    ports = free_ports(20)
+    return next(port for port in ports if port + 1 in ports)
 
 
 def test_the_page(tmp_path: Path, server_binary: Path) -> None:

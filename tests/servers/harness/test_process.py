@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 from tests.harness.errors import HarnessError
-from tests.harness.process import ServerProcess, complete_lines, free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess, complete_lines, wait_until
 
 FOREVER = "import time\nprint('up', flush=True)\ntime.sleep(600)"
 STUBBORN = f"import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n{FOREVER}"
@@ -134,3 +135,11 @@ def test_free_ports() -> None:
     assert len(set(ports)) == 20
     for port in ports:
         socket.create_server(("127.0.0.1", port)).close()
+
+
+def test_no_port_is_given_out_twice() -> None:
+    """Ports on which nobody listens yet are given neither to this process again, nor to another one."""
+    ours = [*free_ports(200), *free_ports(200)]
+    command = [sys.executable, "-c", "from tests.harness.ports import free_ports; print(*free_ports(400))"]
+    printed = subprocess.check_output(command, cwd=Path(__file__).resolve().parents[3])
+    assert len({*ours, *map(int, printed.split())}) == 800

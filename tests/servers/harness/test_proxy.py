@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 
 import pytest
+from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy, Way
 
@@ -84,8 +85,7 @@ def read(client: socket.socket, size: int | None = None) -> bytes:
 
 def test_nothing() -> None:
     """Without a server behind it a connection is reset, on a busy machine before it is established."""
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        url = f"tcp://127.0.0.1:{free.getsockname()[1]}"
+    url = f"tcp://127.0.0.1:{free_ports(1)[0]}"
     with TcpProxy(url) as proxy, pytest.raises(ConnectionResetError), connect(proxy) as client:
         client.recv(1)
 

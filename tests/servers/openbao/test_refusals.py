@@ -14,7 +14,8 @@ from tests.harness.fixtures import ClusterOf, every_server
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, create_token, enable_approle, enable_userpass
 from tests.harness.openbao.server_program import OPENBAO, program
-from tests.harness.process import ServerProcess, free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess, wait_until
 from tests.harness.proxies.tcp_proxy import TcpProxy
 
 from bao_backup.adapters.openbao import HttpBao

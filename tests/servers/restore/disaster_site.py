@@ -13,7 +13,8 @@ from pathlib import Path
 import yaml
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.page import Terminal
-from tests.harness.process import free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.process import wait_until
 from tests.harness.storage.minio import ROOT
 from tests.servers.places import BucketPlace
 from tests.servers.program import NOWHERE, Site

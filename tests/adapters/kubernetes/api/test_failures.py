@@ -12,7 +12,7 @@ import pytest
 from aiohttp import web
 from tests.adapters.kubernetes.api.in_memory import client_of, served
 from tests.harness.kubernetes.api_rules import failure
-from tests.harness.process import free_ports
+from tests.harness.ports import free_ports
 
 from bao_backup.adapters.kubernetes.api.client import LEASES, KubernetesApi
 from bao_backup.core.errors.kubernetes import (

@@ -11,7 +11,7 @@ import pytest
 from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 from tests.harness import build
 from tests.harness.certificates import Authority
-from tests.harness.process import free_ports
+from tests.harness.ports import free_ports
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.gcs import FakeGcs

@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 from tests.contracts.storage.stores import s3_credentials
-from tests.harness.process import free_ports
+from tests.harness.ports import free_ports
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.forward_proxy import ForwardProxy
 from tests.harness.proxies.http_proxy import FaultyProxy

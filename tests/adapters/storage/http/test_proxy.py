@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from tests.adapters.storage.errors.answering import open_vendor
 from tests.contracts.storage.operations import KEY
-from tests.harness.process import free_ports
+from tests.harness.ports import free_ports
 
 from bao_backup.adapters.storage.http.proxy import proxy_for, shown_proxy
 from bao_backup.core.errors.storage import StorageUnreachableError
