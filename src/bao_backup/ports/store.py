@@ -42,6 +42,8 @@ class Store(Protocol):
         sent object, with the end of its lock if the target locks objects. `head` describes the stored one. If
         the store's checksum differs from that of the sent data, the object is deleted, and StoredDiffersError
         is raised.
+
+        A store may keep a part that arrives after the abort. That part is invisible, and `sweep` removes it.
         """
         ...
 

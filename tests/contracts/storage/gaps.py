@@ -9,6 +9,10 @@ _REPLACES = "it ignores If-Match of a write"
 _NO_EMPTY_PART = "it refuses an upload in parts without any bytes, and no backup is empty"
 _FOLDERS = "a folder with objects reads as an empty object"
 
+#: These store a part that was on its way when its upload was aborted, and list the upload again. It takes a
+#: race, so no test can expect it. Amazon allows it: S3 API Reference, "AbortMultipartUpload".
+KEEP_LATE_PARTS = {"versitygw"}
+
 S3_GAPS: Mapping[str, Mapping[str, str]] = {
     "moto": {},
     "rclone": {

@@ -8,7 +8,7 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from tests.contracts.storage.gaps import S3_GAPS
+from tests.contracts.storage.gaps import KEEP_LATE_PARTS, S3_GAPS
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
@@ -43,6 +43,8 @@ class Place:
     make: Callable[[str], object] | None = None
     #: What this server cannot do: tests, by their names with or without parameters, each with the reason.
     gaps: Mapping[str, str] = field(default_factory=dict)
+    #: Whether a part that arrives after the abort of its upload stays, until a sweep.
+    keeps_late_parts: bool = False
 
 
 def in_memory(_request: pytest.FixtureRequest) -> Place:
@@ -107,6 +109,7 @@ def in_s3_server(name: str) -> Callable[[pytest.FixtureRequest], Place]:
             credentials,
             many=1_050,
             gaps=S3_GAPS[name],
+            keeps_late_parts=name in KEEP_LATE_PARTS,
         )
 
     return opened

@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 from tests.contracts.storage.operations import KEY, MIB, StopError, beside, blocks, keys, read
 from tests.contracts.storage.stores import Place
+from tests.harness.process import wait_until
 
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
@@ -72,8 +73,16 @@ def test_source_raises(place: Place, count: int, error: BaseException) -> None:
         place.store.put(KEY, source())
     assert raised.value is error
     assert keys(place.store) == []
-    if place.traits.aborts:
+    if place.keeps_late_parts and place.settings and count * MIB >= place.settings.part_size:
+        wait_until("a sweep to remove the late parts", lambda: is_clean_after_sweep(place), seconds=30)
+    elif place.traits.aborts:
         assert list(place.hidden()) == []
+
+
+def is_clean_after_sweep(place: Place) -> bool:
+    """Sweep uploads of any age, and tell whether nothing is left."""
+    place.store.sweep(KEY.rpartition("/")[0], 0)
+    return not list(place.hidden())
 
 
 def test_aborted_put_again(store: Store) -> None:
