@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 from collections.abc import Mapping
+from contextlib import closing
 from typing import Any
 from urllib.parse import quote
 
@@ -14,7 +15,7 @@ from bao_backup.adapters.openbao.connection import (
     Reply,
     ServerAddress,
     ServerConnection,
-    call,
+    exchange,
     explain,
     tls_context,
 )
@@ -23,7 +24,10 @@ from bao_backup.adapters.openbao.login import read_token
 from bao_backup.core.barrier.mounts import KV_TYPES, Mount
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.server.connection import parse_address
+
+_NO_SERVER = "the answer is not that of a server"
 
 
 class _Engine(msgspec.Struct):
@@ -35,7 +39,7 @@ class _Engine(msgspec.Struct):
 
 
 class HttpSecrets:
-    """The port `SecretServer`. Asks the leader, with the token from a file."""
+    """The secrets of a running server. Asks the leader, with the token from a file."""
 
     def __init__(self, settings: ServerAccess) -> None:
         self._settings = settings
@@ -58,7 +62,7 @@ class HttpSecrets:
         try:
             found = msgspec.convert(reply.decode().get("data"), _Engine)
         except msgspec.ValidationError:
-            raise SecretNotWrittenError(doing, "the answer is not that of a server") from None
+            raise SecretNotWrittenError(doing, _NO_SERVER) from None
         if found.path != mount.path or found.type not in KV_TYPES:
             why = f"there is no KV engine at {mount.path}"
             hint = f"enable one: bao secrets enable -path={mount.path} -version={mount.version} kv"
@@ -75,11 +79,17 @@ class HttpSecrets:
         if reply.status != 200:
             raise self._refused(doing, reply)
         data = reply.decode().get("data")
-        version = data.get("current_version") if isinstance(data, dict) and mount.version == 2 else 1
+        if not isinstance(data, dict):
+            raise SecretNotWrittenError(doing, _NO_SERVER)
+        version = data.get("current_version") if mount.version == 2 else 1
         return version if isinstance(version, int) else 0
 
     def write(self, mount: Mount, name: str, data: Mapping[str, Any], expected: int) -> None:
-        """https://openbao.org/api-docs/secret/kv/kv-v2/#create-update-secret ."""
+        """Send the secret once. An engine with versions takes it only after the version `expected`.
+
+        Raises SecretNotWrittenError if nothing was changed, and SecretWriteUnknownError if that is not sure.
+        Source: https://openbao.org/api-docs/secret/kv/kv-v2/#create-update-secret .
+        """
         doing = f"write {mount.namespace}{mount.path}{name} at {self._address}"
         engine = mount.namespace + mount.path
         if mount.version == 2:
@@ -87,16 +97,24 @@ class HttpSecrets:
             reply = self._call(doing, "POST", f"{engine}data/{name}", body)
         else:
             reply = self._call(doing, "POST", engine + name, data)
-        if reply.status not in (200, 204):
+        if reply.status == 204 or (reply.status == 200 and "data" in reply.decode()):
+            return
+        if 300 <= reply.status < 500 or (reply.status == 503 and "sealed" in reply.errors()):
             raise self._refused(doing, reply)
+        # A proxy answered, or a leader failed while Raft may have taken the write.
+        why = _NO_SERVER if reply.status < 300 else f"it answers {reply.status}"
+        raise SecretWriteUnknownError(doing, why)
 
     def _call(self, doing: str, method: str, path: str, body: Mapping[str, Any] | None = None) -> Reply:
-        connection = ServerConnection(self._address, self._settings, self._context)
+        may_be_written = False
         try:
-            return call(connection, method, f"/v1/{quote(path)}", token=self._token, body=body)
+            with closing(ServerConnection(self._address, self._settings, self._context)) as connection:
+                connection.connect()
+                may_be_written = method != "GET"
+                return exchange(connection, method, f"/v1/{quote(path)}", token=self._token, body=body)
         except (OSError, http.client.HTTPException) as error:
-            why = explain(error, self._settings.connect_seconds)
-            raise SecretNotWrittenError(doing, why) from None
+            failure = SecretWriteUnknownError if may_be_written else SecretNotWrittenError
+            raise failure(doing, explain(error, self._settings.connect_seconds)) from None
 
     def _refused(self, doing: str, reply: Reply) -> SecretNotWrittenError:
         """The error for a refused request. It does not quote the server, which may repeat the secret."""

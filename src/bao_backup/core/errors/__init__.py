@@ -81,6 +81,7 @@
     │   └── DeadlineError             DeadlineExceeded
     ├── InternalError 8             InternalError: a defect of this program
     └── RestoreUnknownError 9       RestoreUnknown
+        └── SecretWriteUnknownError   SecretWriteUnknown: the server may have stored the secret
 
 Code decides by type, never by text. `doing` names the action and its object, `why` the cause, and the
 hint the next step. None of them may hold a token, a key or a secret.

@@ -109,3 +109,12 @@ class RestoreUnknownError(BaoBackupError):
         "find out whose data the server holds: run bao-backup restore --find-out as soon as a login works; "
         "do not restore again before"
     )
+
+
+class SecretWriteUnknownError(RestoreUnknownError):
+    """It is unknown whether the server stored the one secret that was sent to it."""
+
+    reason = "SecretWriteUnknown"
+    default_hint = (
+        "the server may have stored the secret; read it with bao kv get before you restore it again"
+    )
