@@ -8,14 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import NoReturn
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerAddress,
-    ServerConnection,
-    call,
-    explain,
-    tls_context,
-)
+from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, tls_context
 from bao_backup.adapters.openbao.leader import Resolve, find_leader, find_nodes, resolve
 from bao_backup.adapters.openbao.login import (
     LoginToken,

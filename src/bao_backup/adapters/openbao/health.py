@@ -7,14 +7,8 @@ import ssl
 from collections.abc import Container
 from dataclasses import dataclass, replace
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerAddress,
-    ServerConnection,
-    exchange,
-    explain,
-    is_lasting,
-)
+from bao_backup.adapters.openbao.calls import Reply, exchange
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, is_lasting
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.server.nodes import Leader, NodeState

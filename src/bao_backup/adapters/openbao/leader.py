@@ -10,7 +10,8 @@ import time
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
 
-from bao_backup.adapters.openbao.connection import NODES_BEHIND_AN_ADDRESS, ServerAddress
+from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS
+from bao_backup.adapters.openbao.connection import ServerAddress
 from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError

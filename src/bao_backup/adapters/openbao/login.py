@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import NoReturn, TypeAlias
 from urllib.parse import quote
 
-from bao_backup.adapters.openbao.connection import Reply
+from bao_backup.adapters.openbao.calls import Reply
 from bao_backup.adapters.openbao.refusals import read_refusal
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError

@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
-from bao_backup.adapters.openbao.connection import Reply, ServerConnection, call, explain
+from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.connection import ServerConnection, explain
 from bao_backup.adapters.openbao.refusals import is_unknown_token, read_refusal
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.errors.server import LeaderLostError, LoginError, UnknownTokenError

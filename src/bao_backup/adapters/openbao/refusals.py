@@ -6,7 +6,7 @@ and of Vault 1.21.2 (tests/servers/openbao).
 
 from __future__ import annotations
 
-from bao_backup.adapters.openbao.connection import BALANCER, Reply
+from bao_backup.adapters.openbao.calls import BALANCER, Reply
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import (
     LeaderLostError,

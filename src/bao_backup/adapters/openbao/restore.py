@@ -17,13 +17,8 @@ import time
 from collections.abc import Iterator
 from typing import cast
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerConnection,
-    connect_to_leader,
-    explain,
-    headers,
-)
+from bao_backup.adapters.openbao.calls import Reply, connect_to_leader, headers
+from bao_backup.adapters.openbao.connection import ServerConnection, explain
 from bao_backup.adapters.openbao.refusals import read_refusal
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import (

@@ -12,14 +12,8 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from contextlib import suppress
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerAddress,
-    ServerConnection,
-    call,
-    explain,
-    tls_context,
-)
+from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, tls_context
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError

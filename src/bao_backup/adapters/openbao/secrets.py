@@ -11,14 +11,8 @@ from urllib.parse import quote
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerAddress,
-    ServerConnection,
-    exchange,
-    explain,
-    tls_context,
-)
+from bao_backup.adapters.openbao.calls import Reply, exchange
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, tls_context
 from bao_backup.adapters.openbao.leader import find_leader, resolve
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.core.barrier.mounts import KV_TYPES, Mount

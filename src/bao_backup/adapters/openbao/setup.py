@@ -9,14 +9,8 @@ from contextlib import contextmanager
 from typing import Any
 from urllib.parse import quote
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerAddress,
-    ServerConnection,
-    call,
-    explain,
-    trust,
-)
+from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, trust
 from bao_backup.adapters.openbao.health import probe_health
 from bao_backup.adapters.openbao.restore import send
 from bao_backup.adapters.openbao.root_token import RootTokenMaker

@@ -7,15 +7,9 @@ import socket
 import threading
 from collections.abc import Callable, Iterator
 
+from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS, Reply, headers
 from bao_backup.adapters.openbao.chunked import ChunkedBody
-from bao_backup.adapters.openbao.connection import (
-    NODES_BEHIND_AN_ADDRESS,
-    Reply,
-    ServerConnection,
-    explain,
-    headers,
-    shut_down,
-)
+from bao_backup.adapters.openbao.connection import ServerConnection, explain, shut_down
 from bao_backup.adapters.openbao.refusals import read_refusal
 from bao_backup.core.errors.server import (
     LeaderLostError,

@@ -8,14 +8,8 @@ from binascii import Error as Base64Error
 from collections.abc import Sequence
 from urllib.parse import quote
 
-from bao_backup.adapters.openbao.connection import (
-    Reply,
-    ServerAddress,
-    ServerConnection,
-    call,
-    explain,
-    trust,
-)
+from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, trust
 from bao_backup.core.barrier.transit import TransitKey
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
