@@ -17,6 +17,12 @@ from typing import Self
 HEALTHY = b'{"initialized":true,"sealed":false,"standby":false,"version":"2.4.4"}'
 GZIP_HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/gzip\r\n"
 CHUNKED = GZIP_HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
+#: Answers in many small pieces, by the part that does not end. A pause after each resets a socket's timeout.
+DRIPPING = {
+    "header": (GZIP_HEAD + b"Server: ", *[b"x"] * 150),
+    "body": (GZIP_HEAD + b"Content-Length: 1000\r\n\r\n", *[b"x"] * 150),
+    "chunk size": (CHUNKED, *[b"0"] * 150),
+}
 
 
 class End(StrEnum):

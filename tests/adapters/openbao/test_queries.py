@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 from tests.adapters.openbao.clients import TOKEN, logged_in, settings_for
-from tests.adapters.scripted import End, Script, ScriptedServer, reply
+from tests.adapters.scripted import DRIPPING, End, Script, ScriptedServer, reply
 
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.core.errors.base import InternalError
@@ -105,10 +105,15 @@ def test_who_cannot_say(script: Script, tmp_path: Path) -> None:
     assert TOKEN not in caught.value.message
 
 
-def test_silence(tmp_path: Path) -> None:
-    """A node that hangs, as one does that applies a snapshot, is a lost leader after the limit."""
+@pytest.mark.parametrize(
+    "script",
+    [Script((), End.HOLD), *(Script(pieces, pause=0.05) for pieces in DRIPPING.values())],
+    ids=["silence", *DRIPPING],
+)
+def test_no_answer_in_time(script: Script, tmp_path: Path) -> None:
+    """A node that hangs, as during a restore, or that sends a byte now and then, is a lost leader."""
     (tmp_path / "token").write_text(TOKEN, encoding="utf-8")
-    with ScriptedServer({LOOKUP: Script((), End.HOLD)}) as server:
+    with ScriptedServer({LOOKUP: script}) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.2))
         bao.login(Leader(address=server.url))
         with pytest.raises(LeaderLostError, match=r"no answer within 0\.2 s"):

@@ -13,6 +13,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint
+from bao_backup.timed_response import TimedResponse
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.
 _CERTIFICATE_FAULTS = {
@@ -66,6 +67,8 @@ class ServerConnection(http.client.HTTPConnection):
     Raises OSError and http.client.HTTPException unchanged (see `explain`), and ServerUntrustedError for a
     certificate that does not verify.
     """
+
+    response_class: type[http.client.HTTPResponse] = TimedResponse
 
     def __init__(self, place: ServerAddress, settings: ServerAccess, context: ssl.SSLContext) -> None:
         super().__init__(place.endpoint.host, place.endpoint.port, timeout=settings.connect_seconds)

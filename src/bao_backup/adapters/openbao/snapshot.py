@@ -184,6 +184,7 @@ def _ask(
     doing: str, connection: ServerConnection, token: str, stall_seconds: float
 ) -> http.client.HTTPResponse:
     connection.sock.settimeout(stall_seconds)
+    connection.response_class = http.client.HTTPResponse  # a stream may take until the deadline of its run
     try:
         connection.request("GET", PATH, headers=headers(token))
         response = connection.getresponse()

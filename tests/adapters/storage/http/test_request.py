@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
+from tests.adapters.scripted import DRIPPING
 from tests.harness.certificates import Authority
 
 from bao_backup.adapters.storage.http.request import LARGEST_ANSWER, ask
@@ -103,9 +104,10 @@ def test_a_part_of_an_answer_is_none(answer: bytes) -> None:
         asked(url)
 
 
-def test_an_answer_that_drips() -> None:
-    """The timeout also applies to an answer that arrives byte by byte."""
-    drops = saying(b"HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\n", *[b"x"] * 1000, between=0.1)
+@pytest.mark.parametrize("part", DRIPPING)
+def test_an_answer_that_drips(part: str) -> None:
+    """The timeout also applies to an answer that arrives byte by byte, in any of its parts."""
+    drops = saying(*DRIPPING[part], between=0.1)
     with serving(drops) as url:
         begun = time.monotonic()
         with pytest.raises(StorageUnavailableError):

@@ -10,11 +10,13 @@ from http.client import HTTPConnection, HTTPResponse, HTTPSConnection
 from typing import NamedTuple, Self
 from urllib.parse import SplitResult, unquote, urlsplit
 
+from bao_backup.timed_response import TimedResponse
+
 
 class Route(NamedTuple):
     """The route to a host, with timeouts in seconds."""
 
-    #: The timeout for each read and write.
+    #: The timeout for each read and write, and for the whole answer from its first byte.
     timeout: float
     #: The timeout for connecting, including TLS.
     connect_timeout: float
@@ -27,6 +29,7 @@ class Route(NamedTuple):
 class _Connected(HTTPConnection):
     """A connection with its own timeout for connecting."""
 
+    response_class = TimedResponse
     connect_timeout: float = 0
 
     def connect(self) -> None:

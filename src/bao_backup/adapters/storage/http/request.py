@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ssl
-import time
 import urllib.request
 from collections.abc import Mapping
 from contextlib import ExitStack
@@ -56,7 +55,7 @@ def ask(
     Args:
         request: to an http or https URL.
         doing: the action, for errors.
-        timeout: seconds for each read and write, and for the whole body of the answer.
+        timeout: seconds for each read and write, and for the whole answer from its first byte.
         context: the trusted CAs. Required for https.
         through_proxy: False for services of the machine itself.
         proxy: URL of an HTTP proxy. Empty: that of the environment. NO_PROXY applies to both (`proxy_for`).
@@ -71,24 +70,22 @@ def ask(
         used = link or ending.enter_context(Link())
         try:
             answer = used.send(request, route)
-            body = _read(answer, timeout)
+            body = _read(answer)
             used.keep(answer)
             return HttpAnswer(answer.status, body, _named(answer.headers))
         except (OSError, HTTPException) as error:
             raise _no_answer(error, doing, through) from error
 
 
-def _read(answer: HTTPResponse, timeout: float) -> bytes:
+def _read(answer: HTTPResponse) -> bytes:
     """Read the whole body. A body that is too slow or incomplete is an error."""
-    until, body, length = time.monotonic() + timeout, bytearray(), answer.length
+    body, length = bytearray(), answer.length
     most = LARGEST_ANSWER if length is None else min(length, LARGEST_ANSWER)
     while len(body) < most:
         piece = answer.read1(most - len(body))
         if not piece:
             break
         body += piece
-        if time.monotonic() > until:
-            raise TimeoutError
     if length is not None and len(body) < most:
         raise IncompleteRead(b"", most - len(body))
     return bytes(body)
