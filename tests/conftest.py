@@ -17,6 +17,11 @@ pytest_plugins = [
 # A test that is about it names a stand-in; elsewhere nobody waits for a service that is not there.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
+# Commands use the server and the login of the shell. No test may reach those of the person who runs it.
+for _name in list(os.environ):
+    if _name.startswith(("BAO_", "VAULT_")) and not _name.startswith("BAO_BACKUP_"):
+        del os.environ[_name]
+
 # The time to make or to run an example depends on the machine, so it fails no property.
 settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")
