@@ -49,3 +49,13 @@ def test_the_command_line_counts_more(
     monkeypatch.setenv("BAO_BACKUP_CREDENTIALS", "/nowhere")
     monkeypatch.setenv("BAO_BACKUP_LIST_OUTPUT", "json")
     assert key in command("list", "--output", "table").out
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_short_options_are_the_same_everywhere(name: str) -> None:
+    """A command that has one of the usual options also has its letter."""
+    letters = {"--config": "-c", "--output": "-o", "--quiet": "-q", "--verbose": "-v"}
+    command = program.get_command(click.Context(program), name)
+    assert command is not None
+    for words, option in options_of(command, name):
+        assert {letters[each] for each in option.opts if each in letters} <= set(option.opts), words

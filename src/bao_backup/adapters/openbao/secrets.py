@@ -40,7 +40,7 @@ class HttpSecrets:
         self._context = tls_context(settings)
         self._token = read_token(settings).value
         leader = find_leader(settings.connection.endpoints, settings, self._context, resolve)
-        self._address = ServerAddress(parse_address(leader.address), leader.ip)
+        self.address = ServerAddress(parse_address(leader.address), leader.ip)
 
     def find_engine(self, mount: Mount, name: str) -> Mount:
         """The server's own engine at this mount's path. Its version may differ from the backup's.
@@ -48,7 +48,7 @@ class HttpSecrets:
         A versioned engine is written below `data/`. Another one would take that for a part of the name.
         Raises SecretNotWrittenError if another engine would get the secret. It is the call of `kv put`.
         """
-        doing = f"find the engine of {mount.namespace}{mount.path}{name} at {self._address}"
+        doing = f"find the engine of {mount.namespace}{mount.path}{name} at {self.address}"
         path = f"{mount.namespace}sys/internal/ui/mounts/{mount.path}{name}"
         reply = self._call(doing, "GET", path)
         if reply.status != 200:
@@ -65,7 +65,7 @@ class HttpSecrets:
 
     def find_version(self, mount: Mount, name: str) -> int:
         """https://openbao.org/api-docs/secret/kv/ ."""
-        doing = f"look for {mount.namespace}{mount.path}{name} at {self._address}"
+        doing = f"look for {mount.namespace}{mount.path}{name} at {self.address}"
         folder = "metadata/" if mount.version == 2 else ""
         reply = self._call(doing, "GET", mount.namespace + mount.path + folder + name)
         if reply.status == 404 and not reply.errors():
@@ -84,7 +84,7 @@ class HttpSecrets:
         Raises SecretNotWrittenError if nothing was changed, and SecretWriteUnknownError if that is not sure.
         Source: https://openbao.org/api-docs/secret/kv/kv-v2/#create-update-secret .
         """
-        doing = f"write {mount.namespace}{mount.path}{name} at {self._address}"
+        doing = f"write {mount.namespace}{mount.path}{name} at {self.address}"
         engine = mount.namespace + mount.path
         if mount.version == 2:
             body: Mapping[str, Any] = {"options": {"cas": expected}, "data": data}
@@ -102,7 +102,7 @@ class HttpSecrets:
     def _call(self, doing: str, method: str, path: str, body: Mapping[str, Any] | None = None) -> Reply:
         may_be_written = False
         try:
-            with closing(ServerConnection(self._address, self._settings, self._context)) as connection:
+            with closing(ServerConnection(self.address, self._settings, self._context)) as connection:
                 connection.connect()
                 may_be_written = method != "GET"
                 return exchange(connection, method, f"/v1/{quote(path)}", token=self._token, body=body)

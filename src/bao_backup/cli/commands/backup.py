@@ -53,7 +53,7 @@ With --output json, a failed run prints its result, too.
 
 @click.command("backup", epilog=EPILOG)
 @selection_options
-@server_options
+@server_options()
 @output_option
 @quiet_option
 @result_option

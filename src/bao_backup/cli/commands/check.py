@@ -68,7 +68,7 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 @click.command("check", epilog=EPILOG)
 @selection_options
-@server_options
+@server_options()
 @output_option
 @click.option(
     "--wait",

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from pathlib import Path
 
 import click
 
-from bao_backup.cli.selection.server import allow_insecure_option, client_certificate
+from bao_backup.cli.selection.cluster import verbose_option
+from bao_backup.cli.selection.server import ServerOptions, require_connection, server_options
 from bao_backup.core.barrier.key_texts import read_shares
 from bao_backup.core.documents.auth import Auth, ServerAccess
-from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -22,6 +21,7 @@ from bao_backup.wiring import stopped_by_signals
 
 EPILOG = """\b
 Examples:
+  bao-backup root-token > token
   bao-backup root-token --to https://vault-0.example:8200 \\
     --ca-file ca.crt > token
 Keys that are not typed come from standard input, one a line.
@@ -29,25 +29,15 @@ Keys that are not typed come from standard input, one a line.
 
 
 @click.command("root-token", epilog=EPILOG)
-@click.option("--to", metavar="URL", multiple=True, required=True, help="A server. Repeatable.")
-@click.option("--ca-file", type=click.Path(path_type=Path, dir_okay=False), help="CA of the servers, in PEM.")
-@click.option("--server-name", metavar="NAME", default="", help="Server name in the certificates.")
+@server_options("--to", login=False)
 @click.option(
     "--cancel-open",
     is_flag=True,
     help="Cancel an attempt that is still open at the server, with the keys that people gave to it.",
 )
-@allow_insecure_option
 @quiet_option
-def root_token_command(
-    *,
-    to: tuple[str, ...],
-    ca_file: Path | None,
-    server_name: str,
-    cancel_open: bool,
-    allow_insecure: bool,
-    quiet: bool,
-) -> None:
+@verbose_option
+def root_token_command(*, server: ServerOptions, cancel_open: bool, quiet: bool) -> None:
     """Make a root token from unseal keys, where no login is left.
 
     It asks for the keys one by one, shows none of them, and prints the token. With an automatic seal it wants
@@ -58,18 +48,7 @@ def root_token_command(
     from bao_backup.cli.selection.keys import ask_share as ask_hidden_share
 
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
-    certificate, key = client_certificate(os.environ)
-    settings = ServerAccess(
-        connection=ConnectionSpec(
-            addresses=to,
-            ca_file=str(ca_file or ""),
-            client_cert_file=certificate,
-            client_key_file=key,
-            server_name=server_name,
-            allow_insecure=allow_insecure,
-        ),
-        auth=auth,
-    )
+    settings = ServerAccess(connection=require_connection(server, os.environ), auth=auth)
     typed = is_terminal()
     given = [] if typed else list(read_shares(sys.stdin.read()))
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:

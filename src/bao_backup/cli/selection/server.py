@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
 
 import click
+from msgspec.structs import replace
 
 from bao_backup.cli.selection.token_helper import find_token_helper
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -52,47 +53,105 @@ class SelectedServer:
     sources: tuple[tuple[str, str, str], ...]
 
 
-def server_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add --address and the options that belong to it, as the one argument `server`."""
+_Command = Callable[..., Any]
+_FILE = click.Path(path_type=Path, dir_okay=False)
 
-    @click.option(
-        "--address",
-        "addresses",
-        metavar="URL",
-        multiple=True,
-        help="A server. Repeatable. Default: BAO_ADDR.",
-    )
-    @click.option(
-        "--ca-file",
-        type=click.Path(path_type=Path, dir_okay=False),
-        help="CA of the servers, in PEM. Default: BAO_CACERT, or the folder BAO_CAPATH.",
-    )
-    @click.option(
-        "--server-name",
-        default="",
-        metavar="NAME",
-        help="Server name in the certificates. Default: BAO_TLS_SERVER_NAME.",
-    )
-    @click.option(
-        "--token-file",
-        type=click.Path(path_type=Path, dir_okay=False),
-        help="File with the token. Default: BAO_TOKEN, or the token of `bao login`.",
-    )
-    @allow_insecure_option
-    @functools.wraps(command)
-    def with_server(
-        *,
-        addresses: tuple[str, ...],
-        ca_file: Path | None,
-        server_name: str,
-        token_file: Path | None,
-        allow_insecure: bool,
-        **options: Any,
-    ) -> Any:
-        given = ServerOptions(addresses, ca_file, server_name, token_file, allow_insecure)
-        return command(server=given, **options)
 
-    return with_server
+def server_options(address: str = "--address", *, login: bool = True) -> Callable[[_Command], _Command]:
+    """A decorator that adds the option `address` and those that belong to it, as the one argument `server`.
+
+    Without `login` there is no --token-file.
+    """
+    token_help = "File with the token. Default: BAO_TOKEN, or the token of `bao login`."  # noqa: S105 - no secret
+    options = (
+        click.option(
+            address,
+            "addresses",
+            metavar="URL",
+            multiple=True,
+            help="A server. Repeatable. Default: BAO_ADDR.",
+        ),
+        click.option(
+            "--ca-file",
+            type=_FILE,
+            help="CA of the servers, in PEM. Default: BAO_CACERT, or the folder BAO_CAPATH.",
+        ),
+        click.option(
+            "--server-name",
+            default="",
+            metavar="NAME",
+            help="Server name in the certificates. Default: BAO_TLS_SERVER_NAME.",
+        ),
+        *([click.option("--token-file", type=_FILE, help=token_help)] if login else []),
+        allow_insecure_option,
+    )
+
+    def add(command: _Command) -> _Command:
+        @functools.wraps(command)
+        def with_server(**given: Any) -> Any:
+            own = {field.name: given.pop(field.name, field.default) for field in fields(ServerOptions)}
+            return command(server=ServerOptions(**own), **given)
+
+        for option in reversed(options):
+            option(with_server)
+        return with_server
+
+    return add
+
+
+def select_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
+    """The servers and their certificates, with absolute paths. It has no addresses if none is named.
+
+    Raises ConfigurationError for a client certificate without its key.
+    """
+    variables = _Variables(environment)
+    certificate, key = client_certificate(environment)
+    return ConnectionSpec(
+        addresses=options.addresses or tuple(filter(None, [variables.get("ADDR")])),
+        ca_file=_absolute(options.ca_file or variables.get("CACERT") or variables.get("CAPATH")),
+        client_cert_file=_absolute(certificate),
+        client_key_file=_absolute(key),
+        server_name=options.server_name or variables.get("TLS_SERVER_NAME"),
+        allow_insecure=options.allow_insecure,
+    )
+
+
+def _absolute(path: Path | str) -> str:
+    return str(Path(path).absolute()) if path else ""
+
+
+def require_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
+    """As `select_connection`, for a command with --to. Raises ConfigurationError if no server is named."""
+    connection = select_connection(options, environment)
+    if not connection.addresses:
+        raise ConfigurationError("find the server", "none is named", hint="set BAO_ADDR, or give --to URL")
+    return connection
+
+
+def select_login(
+    connection: ConnectionSpec, options: ServerOptions, environment: Mapping[str, str], home: Path
+) -> ServerAccess:
+    """These servers, with the place of the token in the order of OpenBao's own commands. It is not read yet.
+
+    Certificates are verified, whatever BAO_SKIP_VERIFY says. Raises ConfigurationError if there is no token.
+    """
+
+    def access(source: str, file: Path | str = "") -> ServerAccess:
+        auth = Auth(method=AuthMethod.TOKEN, file=_absolute(file))
+        return ServerAccess(connection=connection, auth=auth, login_source=source)
+
+    if options.token_file is not None:
+        return access("--token-file", options.token_file)
+    variable = _Variables(environment).named("TOKEN")
+    if environment.get(variable):
+        return replace(access(variable), token_variable=variable)
+    helper, named_by = find_token_helper(environment, home)
+    if helper:
+        return replace(access(f"the token helper {helper} in {named_by}"), token_helper=helper)
+    if not (home / TOKEN_FILE).is_file():
+        why = "there is no --token-file, no BAO_TOKEN, no token helper, and no ~/.vault-token"
+        raise ConfigurationError("log in to the server", why, hint="run bao login, or give --token-file FILE")
+    return access("~/.vault-token", home / TOKEN_FILE)
 
 
 def select_server(
@@ -102,44 +161,25 @@ def select_server(
 
     Raises ConfigurationError for an invalid address, and for a missing token.
     """
-    variables = _Variables(environment)
-    addresses = options.addresses or tuple(filter(None, [variables.get("ADDR")]))
-    if not addresses:
+    variables, connection = _Variables(environment), select_connection(options, environment)
+    if not connection.addresses:
         return None
-    for address in addresses:
+    for address in connection.addresses:
         parse_address(address)
-    ca_variable = "CACERT" if variables.get("CACERT") else "CAPATH"
-    ca_file = str(options.ca_file.absolute()) if options.ca_file is not None else variables.get(ca_variable)
-    server_name = options.server_name or variables.get("TLS_SERVER_NAME")
-    certificate, key = client_certificate(environment)
     skip_verify = variables.get(_SKIP_VERIFY).lower() in _TRUE
-    login = _find_login(options, environment, home)
+    settings = replace(select_login(connection, options, environment, home), skip_verify=skip_verify)
+    named, ca_variable = variables.named, "CACERT" if variables.get("CACERT") else "CAPATH"
     sources = (
-        ("address", " ".join(addresses), "--address" if options.addresses else variables.named("ADDR")),
-        ("ca", ca_file, "--ca-file" if options.ca_file is not None else variables.named(ca_variable)),
+        ("address", " ".join(connection.addresses), "--address" if options.addresses else named("ADDR")),
+        ("ca", connection.ca_file, "--ca-file" if options.ca_file is not None else named(ca_variable)),
         (
             "server name",
-            server_name,
-            "--server-name" if options.server_name else variables.named("TLS_SERVER_NAME"),
+            connection.server_name,
+            "--server-name" if options.server_name else named("TLS_SERVER_NAME"),
         ),
-        ("client certificate", certificate, variables.named("CLIENT_CERT")),
-        ("accepted certificates", "any" if skip_verify else "", variables.named(_SKIP_VERIFY)),
-        ("token", "(not shown)", login.source),
-    )
-    settings = ServerAccess(
-        connection=ConnectionSpec(
-            addresses=addresses,
-            ca_file=ca_file,
-            client_cert_file=certificate,
-            client_key_file=key,
-            server_name=server_name,
-            allow_insecure=options.allow_insecure,
-        ),
-        auth=Auth(method=AuthMethod.TOKEN, file=login.file),
-        token_variable=login.variable,
-        token_helper=login.helper,
-        login_source=login.source,
-        skip_verify=skip_verify,
+        ("client certificate", connection.client_cert_file, named("CLIENT_CERT")),
+        ("accepted certificates", "any" if skip_verify else "", named(_SKIP_VERIFY)),
+        ("token", "(not shown)", settings.login_source),
     )
     return SelectedServer(settings, tuple(source for source in sources if source[1]))
 
@@ -165,35 +205,6 @@ def refuse_server_options(options: ServerOptions) -> None:
         raise ConfigurationError(
             "find the server", why, hint="leave them out, or correct spec.connection and spec.backup.auth"
         )
-
-
-@dataclass(frozen=True)
-class _Login:
-    """Where the token is: one of three places. The token itself is not read yet."""
-
-    #: For people.
-    source: str
-    file: str = ""
-    variable: str = ""
-    helper: str = ""
-
-
-def _find_login(options: ServerOptions, environment: Mapping[str, str], home: Path) -> _Login:
-    """Find the token in the order of OpenBao's own commands. Raises ConfigurationError if there is none."""
-    if options.token_file is not None:
-        return _Login("--token-file", file=str(options.token_file.absolute()))
-    variables = _Variables(environment)
-    if variables.get("TOKEN"):
-        name = variables.named("TOKEN")
-        return _Login(name, variable=name)
-    helper, named_by = find_token_helper(environment, home)
-    if helper:
-        return _Login(f"the token helper {helper} in {named_by}", helper=helper)
-    file = home / TOKEN_FILE
-    if not file.is_file():
-        why = "there is no --token-file, no BAO_TOKEN, no token helper, and no ~/.vault-token"
-        raise ConfigurationError("log in to the server", why, hint="run bao login, or give --token-file FILE")
-    return _Login("~/.vault-token", file=str(file))
 
 
 class _Variables:

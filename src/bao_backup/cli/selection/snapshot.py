@@ -10,8 +10,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import click
-
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
@@ -26,7 +24,7 @@ from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.attestations import attest
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.run_context import RunContext
-from bao_backup.terminal.output import print_message
+from bao_backup.terminal.output import print_message, quiet_option
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.wiring import stopped_by_signals
 
@@ -95,8 +93,7 @@ def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
     def with_opening(*, source: ClusterSelection, keys: KeySource, quiet: bool, **options: Any) -> Any:
         return command(opening=Opening(source, keys, quiet), **options)
 
-    with_quiet = click.option("--quiet", is_flag=True, help="Print no progress.")(with_opening)
-    return selection_options(keys_options(with_quiet))
+    return selection_options(keys_options(quiet_option(with_opening)))
 
 
 def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import os
+from pathlib import Path
+
 import click
 
-from bao_backup.cli.selection.secret import find_engine, namespace_option, server_options
+from bao_backup.cli.selection.secret import find_engine, namespace_option
+from bao_backup.cli.selection.server import ServerOptions, require_connection, select_login, server_options
 from bao_backup.cli.selection.snapshot import Opening, opening_options
 from bao_backup.core.barrier.kv import Secret
-from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.secrets import read_secret
 from bao_backup.flows.cancellation import Cancellation
@@ -17,11 +20,11 @@ from bao_backup.wiring import stopped_by_signals
 
 EPILOG = """\b
 Examples:
-  bao-backup secrets restore ./vault.snap secret/app/db --unseal-keys - \\
-    --to https://bao.example:8200 --token-file token.txt
+  bao-backup secrets restore ./vault.snap secret/app/db --unseal-keys -
   bao-backup secrets restore --config clusters.yaml latest secret/app/db \\
     --unseal-keys keys.txt --version 3 --to https://bao.example:8200 \\
     --token-file token.txt --yes
+With a document, --to is required. The token must read and write the secret.
 """
 
 
@@ -33,7 +36,7 @@ Examples:
 @click.option(
     "--version", type=click.IntRange(min=1), help="An older version. Only for engines with versions."
 )
-@server_options
+@server_options("--to")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 def restore_command(
     *,
@@ -42,7 +45,7 @@ def restore_command(
     path: str,
     namespace: str,
     version: int | None,
-    server: ServerAccess,
+    server: ServerOptions,
     yes: bool,
 ) -> None:
     """Restore the secret at PATH into a running server, at the same path.
@@ -52,12 +55,18 @@ def restore_command(
     """
     from bao_backup.adapters.openbao.secrets import HttpSecrets
 
-    engines = HttpSecrets(server)
+    if opening.backups.config is not None and not server.addresses:
+        why = "BAO_ADDR does not count with a document, since it may name another cluster"
+        raise ConfigurationError("find the server", why, hint="give --to URL")
+    engines = HttpSecrets(
+        select_login(require_connection(server, os.environ), server, os.environ, Path.home())
+    )
     with opening.open(what) as opened:
         mount, name = find_engine(opened, namespace, path)
         secret = read_secret(opened.source, opened.unsealed.keyrings, mount, name, version or 0)
     engine = engines.find_engine(mount, name)
     there = engines.find_version(engine, name)
+    print_message(f"the leader is {engines.address}" + (f", the namespace {namespace}" if namespace else ""))
     _show(path, secret, there, versioned=engine.version == 2)
     with stopped_by_signals() as stop:
         _confirm(path, stop, yes=yes)
