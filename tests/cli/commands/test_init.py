@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pty
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -25,6 +26,7 @@ FILE = "first.yaml"
 TOKEN = Path("secrets", "openbao-token", "token")
 #: What the stand-ins for stores hold: two objects below team-a.
 OBJECTS = ("other/1", "team-a/1", "team-a/2")
+LAST_ANSWERS = [("Schedule", "@daily"), ("many days", "3"), ("many weeks", "0"), ("many months", "")]
 
 
 @pytest.fixture
@@ -42,7 +44,10 @@ def test_the_first_backup(command: Command, world: World, shell: DevelopmentServ
     assert (answer.code, answer.out) == (0, f"{FILE}\n")
     assert f"{shell.address} leads" in answer.err
     assert "next backups: " in answer.err
+    assert 'path "sys/storage/raft/snapshot" {' in answer.err
     text = (world.folder / FILE).read_text()
+    for field in ("connection", "schedule", "auth", "target", "retention"):
+        assert re.search(rf"# .*\n +{field}:", text)
     assert shell.cluster.root_token not in text
     assert "region" not in text  # a folder has none
     token = world.folder / "secrets" / "openbao-token" / "token"
@@ -134,7 +139,7 @@ def test_a_person_types_the_keys_of_a_store(world: World, server: DevelopmentSer
         BAO_ADDR=server.address,
         BAO_TOKEN=server.cluster.root_token,
     )
-    answers = [("accessKeyId", "ID-TYPED"), ("secretAccessKey", "KEY-TYPED"), ("Schedule", "@daily")]
+    answers = [("Login", ""), ("accessKeyId", "ID-TYPED"), ("secretAccessKey", "KEY-TYPED"), *LAST_ANSWERS]
     with HttpServer(answer_of_store) as store, Terminal(world.folder, environment) as terminal:
         url = f"s3://backups?endpoint={store.url}&pathStyle=true"
         pasted = terminal.paste(f'bao-backup init --file {FILE} --target "{url}"', answers)
@@ -167,6 +172,8 @@ def test_the_copied_token_is_announced(command: Command, world: World, shell: De
         ["--target", "file:///nowhere"],
         ["--target", "s3://backups"],  # this shell has no credentials
         ["--schedule", "never"],
+        ["--time-zone", "Nowhere/Town"],
+        ["--login", "approle"],  # its files are missing
         ["--file", "clusters.yaml/first.yaml"],  # a file, and not a folder
     ],
 )
@@ -201,7 +208,16 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
     process = start("init", "--file", FILE, environment=environment, **streams)
     os.close(theirs)
     folder = f"file://{world.target}"
-    for line in ("http://127.0.0.1:1", server.address, "", "file:///nowhere", folder, "@daily"):
+    for line in (
+        "http://127.0.0.1:1",
+        server.address,
+        "token",
+        "",
+        "file:///nowhere",
+        folder,
+        "@daily",
+        *"123",
+    ):
         os.write(ours, f"{line}\n".encode())
     shown = b""
     while True:
@@ -214,3 +230,48 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
     for reason in (b"NoLeader", b"the answer is empty", b"BucketNotFound: "):
         assert shown.count(reason) == 1, shown.decode()
     assert "schedule: '@daily'" in (world.folder / FILE).read_text()
+
+
+@pytest.mark.usefixtures("shell")
+def test_an_unknown_token_is_refused(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The person learns it now, and not from the first night."""
+    monkeypatch.setenv("BAO_TOKEN", "s.expired")
+    answer = command("init", "--file", FILE, "--target", f"file://{world.target}", config=None)
+    assert answer.code == 2
+    assert "s.expired" not in answer.err
+    assert not (world.folder / FILE).exists()
+
+
+@pytest.mark.usefixtures("shell")
+def test_no_retention_at_all(command: Command, world: World) -> None:
+    """With 0 for each period, the document has no policy."""
+    keep = [f"--keep-{rule}=0" for rule in ("daily", "weekly", "monthly")]
+    answer = command("init", "--file", FILE, "--target", f"file://{world.target}", *keep, config=None)
+    assert "runs keep all backups" in answer.err
+    assert "retention" not in yaml.safe_load((world.folder / FILE).read_text())["spec"]["backup"]
+
+
+def test_a_person_chooses_login_and_retention(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
+    """A refused login is asked for again. Only the one that works is stored, and none is shown."""
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    environment = plain_environment(PATH=path, BAO_ADDR=server.address, BAO_TOKEN="s.expired")
+    role_id, secret_id = next(iter(server.cluster.logins.app_roles.items()))
+    answers = [
+        ("Login (", "token"),
+        *(("Login (", "token"), ("Token for backups", "s.MISTYPED")),
+        ("Login (", "oidc"),
+        *(("Login (", "userpass"), ("Login: username", "me"), ("Login: password", "MISTYPED")),
+        *(("Login (", "approle"), ("Login: role_id", role_id), ("Login: secret_id", secret_id)),
+        *LAST_ANSWERS,
+    ]
+    with Terminal(world.folder, environment) as terminal:
+        pasted = terminal.paste(f"bao-backup init --file new/{FILE} --target file://{world.target}", answers)
+    assert pasted.failed == "", pasted.printed
+    assert "MISTYPED" not in pasted.printed
+    assert secret_id not in pasted.printed
+    assert os.listdir(world.folder / "new" / "secrets") == ["openbao-approle"]
+    backup = yaml.safe_load((world.folder / "new" / FILE).read_text())["spec"]["backup"]
+    assert backup["retention"] == {"keepDaily": 3, "keepMonthly": 12}
+    assert command("backup", config=Path("new", FILE)).code == 0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
@@ -17,11 +16,12 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.server.connection import parse_address
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.core.text import count_in_words, time_in_words
 from bao_backup.wiring import connect
 
+#: The name of the cluster: the same as for backups without a document.
+NAME = "openbao"
 #: How many of the next scheduled backups are shown.
 SLOTS = 3
 _HEAD = """\
@@ -30,78 +30,41 @@ _HEAD = """\
 # `bao-backup schema > bao-backup.schema.json`:
 # yaml-language-server: $schema=bao-backup.schema.json
 """
+#: The comment above each field of the document, by the beginning of its line.
+_COMMENTS = {
+    "  connection": "The servers. Name every node: a run finds the leader among them.",
+    "    schedule": "Minute, hour, day of the month, month, day of the week. Or @daily, @every 6h.",
+    "    auth": "The login. A Secret is a folder below `secrets`, with one file for each key.",
+    "    target": "Where the backups go. The bucket or folder must exist.",
+    "    retention": "Keep the newest backup of so many days, weeks and months. Runs delete the others.",
+}
 
 
-@dataclass
-class Answers:
-    """The contents of the document."""
-
-    name: str = "openbao"
-    addresses: tuple[str, ...] = ()
-    ca_file: str = ""
-    #: The files with the client certificate and its key; empty for none.
-    client_certificate: tuple[str, str] = ("", "")
-    token_secret: str = "openbao-token"  # noqa: S105 - the name of a Secret
-    target: str = ""
-    #: The shell's region, for a URL without one: a service may not have this variable.
-    region: str = ""
-    #: Empty: the run uses the credentials of the environment or the machine's identity.
-    credentials_secret: str = ""
-    schedule: str = "0 2 * * *"
-    time_zone: str = "UTC"
-    keep_daily: int = 7
-    keep_weekly: int = 4
-    keep_monthly: int = 12
-
-    def document(self) -> str:
-        """The document, with comments."""
-        connection: dict[str, Any] = {"addresses": list(self.addresses)}
-        if self.ca_file:
-            connection["caFile"] = self.ca_file
-        if any(self.client_certificate):
-            connection["clientCertFile"], connection["clientKeyFile"] = self.client_certificate
-        parsed = parse_target_url(self.target)
-        # The provider is written even if it is the default: people read the document.
-        target = {"provider": str(parsed.provider), **msgspec.to_builtins(parsed)}
-        del target["region"]
-        if "region" in parsed.provider.facts.url_options and (region := parsed.region or self.region):
-            target["region"] = region
-        if self.credentials_secret:
-            target["credentialsSecretRef"] = {"name": self.credentials_secret}
-        retention = {
-            "keepDaily": self.keep_daily,
-            "keepWeekly": self.keep_weekly,
-            "keepMonthly": self.keep_monthly,
-        }
-        backup = {
-            "schedule": self.schedule,
-            "timeZone": self.time_zone,
-            "tokenSecretRef": {"name": self.token_secret},
-            "target": target,
-            "retention": {name: count for name, count in retention.items() if count},
-        }
-        document = {
-            "apiVersion": API_VERSION,
-            "kind": CLUSTER_KIND,
-            "metadata": {"name": self.name},
-            "spec": {"connection": connection, "backup": backup},
-        }
-        return _HEAD + yaml.safe_dump(document, sort_keys=False, width=100, allow_unicode=True)
+def format_document(connection: ConnectionSpec, backup: Mapping[str, Any]) -> str:
+    """The document as YAML, with comments. `backup` is `spec.backup`; its empty fields are left out."""
+    spec = {"connection": connection, "backup": {name: value for name, value in backup.items() if value}}
+    document = {"apiVersion": API_VERSION, "kind": CLUSTER_KIND, "metadata": {"name": NAME}, "spec": spec}
+    text = yaml.safe_dump(msgspec.to_builtins(document), sort_keys=False, width=100, allow_unicode=True)
+    for field, comment in _COMMENTS.items():
+        indent = field.removesuffix(field.lstrip())
+        text = text.replace(f"\n{field}:", f"\n{indent}# {comment}\n{field}:")
+    return _HEAD + text
 
 
-def try_server(addresses: tuple[str, ...], ca_file: str, client_certificate: tuple[str, str]) -> str:
+def target_fields(url: str, region: str) -> dict[str, Any]:
+    """The target of a URL. `region` is the shell's, for a URL without one: a service may lack it."""
+    parsed = parse_target_url(url)
+    # The provider is written even if it is the default: people read the document.
+    target = {"provider": str(parsed.provider), **msgspec.to_builtins(parsed)}
+    del target["region"]
+    if "region" in parsed.provider.facts.url_options and (region := parsed.region or region):
+        target["region"] = region
+    return target
+
+
+def try_server(connection: ConnectionSpec) -> str:
     """Find the leader, and return a sentence about it. Raises ConfigurationError, LeaderError."""
-    for address in addresses:
-        parse_address(address)
-    auth = Auth(method=AuthMethod.TOKEN)
-    certificate, key = client_certificate
-    settings = ServerAccess(
-        connection=ConnectionSpec(
-            addresses=addresses, ca_file=ca_file, client_cert_file=certificate, client_key_file=key
-        ),
-        auth=auth,
-    )
-    leader = connect(settings).find_leader()
+    leader = connect(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))).find_leader()
     return f"{leader.address} leads, version {leader.version or 'unknown'}"
 
 

@@ -3,28 +3,40 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+import shlex
 from pathlib import Path
+from typing import Any
 
 import click
+import yaml
+from msgspec.structs import replace
 
 from bao_backup.cli.commands.init.answers import (
-    Answers,
+    NAME,
+    format_document,
     missing_keys,
     next_slots,
+    target_fields,
     try_server,
     try_target,
 )
 from bao_backup.cli.commands.init.files import NewFiles
+from bao_backup.cli.commands.init.login import METHODS, LoginQuestion, secret_of
+from bao_backup.cli.commands.init.questions import COUNT, DOING, Questions
 from bao_backup.cli.selection.cluster import verbose_option
-from bao_backup.cli.selection.server import client_certificate
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.cli.selection.server import ServerOptions, select_connection, server_options
+from bao_backup.core.documents.auth import Auth
+from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.policies.from_document import request_of_document
+from bao_backup.core.policies.request import Accounts, Purpose
+from bao_backup.core.policies.server import rules, to_hcl
+from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import print_message, write_out
-
-DOING = "write a first configuration"
 
 EPILOG = """\b
 Examples:
@@ -32,6 +44,8 @@ Examples:
   BAO_ADDR=https://vault-0:8200 BAO_TOKEN=... bao-backup init \\
     --target s3://backups/team-a --non-interactive
 Tokens and keys go into files below `secrets`, which only you can read.
+Without questions, `--login approle` reads the files role_id and secret_id in
+secrets/openbao-approle; userpass and ldap read username and password.
 """
 
 
@@ -44,134 +58,121 @@ Tokens and keys go into files below `secrets`, which only you can read.
     show_default=True,
     help="The document to write. It must not exist.",
 )
+@server_options()
 @click.option(
-    "--address", metavar="URL", envvar=["BAO_ADDR", "VAULT_ADDR"], help="A server. Default: BAO_ADDR."
+    "--login", type=click.Choice(list(METHODS)), default="token", show_default=True, help="How runs log in."
 )
-@click.option("--ca-file", metavar="FILE", envvar=["BAO_CACERT", "VAULT_CACERT"], help="CA of the servers.")
 @click.option("--target", metavar="URL", help="Where backups go, as s3://BUCKET/PREFIX or file:///FOLDER.")
 @click.option("--schedule", metavar="CRON", default="0 2 * * *", show_default=True, help="Cron schedule.")
 @click.option(
     "--time-zone", metavar="NAME", default="UTC", show_default=True, help="Time zone of the schedule."
 )
+@click.option("--keep-daily", type=COUNT, metavar="N", default=7, show_default=True, help="Days to keep.")
+@click.option("--keep-weekly", type=COUNT, metavar="N", default=4, show_default=True, help="Weeks to keep.")
+@click.option(
+    "--keep-monthly", type=COUNT, metavar="N", default=12, show_default=True, help="Months to keep."
+)
 @click.option("--non-interactive", is_flag=True, help="Ask no questions. Fail if an answer is missing.")
 def init_command(
     *,
     file: Path,
-    address: str | None,
-    ca_file: str | None,
+    server: ServerOptions,
+    login: str,
     target: str | None,
     schedule: str,
     time_zone: str,
     non_interactive: bool,
+    **keep: int,
 ) -> None:
     """Write a first configuration. Each answer is tested at once.
 
-    The server's token comes from BAO_TOKEN, or is asked for without being shown.
+    It asks for server, login, target, schedule and retention. Secrets are not shown while you type them.
     """
     if file.exists():
         raise ConfigurationError(
             DOING, f"{file} exists", hint="choose another --file, or edit the existing one"
         )
-    ask = _Questions(interactive=not non_interactive and is_terminal())
-    secrets = file.parent / "secrets"
-    answers = Answers(ca_file=ca_file or "", schedule=schedule, time_zone=time_zone)
-    answers.client_certificate = client_certificate(os.environ)
+    next_slots("@daily", time_zone)  # no question can correct the zone, so it fails before the first one
+    ask = Questions(interactive=not non_interactive and is_terminal())
+    secrets, files = file.parent / "secrets", NewFiles()
+    connection = _ask_server(ask, server)
+    logins = LoginQuestion(ask, connection, server, secrets)
+    question = f"Login ({', '.join(METHODS)})"
+    method = AuthMethod(ask.until_tried(question, login, "--login", logins.attempt, offer=True))
+    auth = Auth(method=method, secret_ref=SecretName(name=secret_of(method)))
+    files.add_secret(secrets / auth.secret, logins.credentials)
+    store = _ask_target(ask, target, files, secrets)
+    schedule = ask.until_tried(
+        "Schedule (cron)", schedule, "--schedule", lambda text: next_slots(text, time_zone), offer=True
+    )
+    backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
+    text = format_document(connection, {**backup, "retention": _ask_retention(ask, keep)})
+    document = parse_cluster(yaml.safe_load(text), strict=True)
+    files.add(file, text, 0o644)
+    files.write()
+    write_out(str(file))
+    if method is AuthMethod.TOKEN:
+        token_file = secrets / auth.secret / "token"
+        print_message(f"the token is now in {token_file}: replace it by a login with least rights")
+    _print_next_steps(document, file)
 
-    def reach(text: str) -> str:
-        return try_server(tuple(text.split()), answers.ca_file, answers.client_certificate)
 
-    addresses = ask.until_tried("Address of the server", address, "--address", reach)
-    answers.addresses = tuple(addresses.split())
-    token = os.environ.get("BAO_TOKEN") or os.environ.get("VAULT_TOKEN")
-    files = NewFiles()
-    token_file = secrets / answers.token_secret / "token"
-    files.add(token_file, ask.secret("Token for backups", token, "BAO_TOKEN") + "\n")
+def _ask_server(ask: Questions, options: ServerOptions) -> ConnectionSpec:
+    given = select_connection(options, os.environ)
 
+    def at(addresses: str) -> ConnectionSpec:
+        return replace(given, addresses=tuple(addresses.split()))
+
+    addresses = " ".join(given.addresses)
+    return at(
+        ask.until_tried("Address of the server", addresses, "--address", lambda text: try_server(at(text)))
+    )
+
+
+def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Path) -> dict[str, Any]:
+    """The fields of the target. Keys that a person types are added to `files`."""
     keys: dict[str, str] = {}
 
-    def reach_store(url: str) -> str:
+    def reach(url: str) -> str:
         keys.clear()
         if ask.interactive:
             keys.update({name: ask.secret(f"Store: {name}") for name in missing_keys(url, os.environ)})
         return try_target(url, {**os.environ, **keys})
 
-    answers.target = ask.until_tried(
-        "Target, as s3://bucket/prefix or file:///folder", target, "--target", reach_store
-    )
+    url = ask.until_tried("Target, as s3://bucket/prefix or file:///folder", given, "--target", reach)
     of_shell = find_credentials(os.environ)
-    answers.region = of_shell.pop("region", "")
+    target = target_fields(url, of_shell.pop("region", ""))
     if keys:
-        answers.credentials_secret = f"{answers.name}-store"
-        for name, key in keys.items():
-            files.add(secrets / answers.credentials_secret / name, key + "\n")
-    answers.schedule = ask.until_tried(
-        "Schedule (cron)", schedule, "--schedule", lambda text: next_slots(text, time_zone), offer=True
-    )
-
-    files.add(file, answers.document(), 0o644)
-    files.write()
-    write_out(str(file))
-    print_message(f"the token is now in {token_file}: replace it by a login with least rights")
-    if of_shell and not keys and not answers.target.startswith("file:"):
+        secret = f"{NAME}-store"
+        target["credentialsSecretRef"] = {"name": secret}
+        files.add_secret(secrets / secret, keys)
+    elif of_shell and not url.startswith("file:"):
         print_message(
             "the store's keys stay in the environment: each command and `serve` needs them there, too"
         )
-    print_message(f"next: bao-backup policy --config {file}   # the rights that the token and the store need")
-    print_message(f"      bao-backup check --config {file}    # tries everything, and takes no snapshot")
-    print_message(f"      bao-backup backup --config {file}   # the first backup")
-    print_message(f"      bao-backup serve --config {file}    # from now on, by the schedule")
+    return target
 
 
-class _Questions:
-    """Takes each answer from its option, or else asks for it."""
+def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
+    """The fields of the retention policy. Without any, no backup is deleted."""
+    retention, kept = {}, []
+    for rule, period in (("daily", "day"), ("weekly", "week"), ("monthly", "month")):
+        if count := ask.count(f"Keep one backup a {period}, for how many {period}s", given[f"keep_{rule}"]):
+            retention[f"keep{rule.title()}"] = count
+            kept.append(f"{count} {rule}")
+    print_message(
+        f"runs keep {', '.join(kept)} backups, and delete the others" if kept else "runs keep all backups"
+    )
+    return retention
 
-    def __init__(self, *, interactive: bool) -> None:
-        self.interactive = interactive
 
-    def answer(self, question: str, given: str | None, option: str, *, default: str | None = None) -> str:
-        """The option's value, or else the answer to the question."""
-        if given:
-            return given
-        if not self.interactive:
-            raise ConfigurationError(
-                DOING, f"{option} is missing", hint="give it, or run the command on a terminal"
-            )
-        return self._prompt(question, default=default or "")
-
-    def secret(self, question: str, given: str | None = None, option: str = "") -> str:
-        """The same for a secret, without surrounding white space. The input is not shown."""
-        if given or not self.interactive:
-            return self.answer(question, given, option).strip()
-        return self._prompt(question, hidden=True)
-
-    def _prompt(self, question: str, *, default: str = "", hidden: bool = False) -> str:
-        while True:
-            text: str = click.prompt(
-                question, default=default, show_default=bool(default), hide_input=hidden, err=True
-            )
-            if text.strip():
-                return text.strip()
-            print_message("the answer is empty; Ctrl-C ends the command")
-
-    def until_tried(
-        self,
-        question: str,
-        given: str | None,
-        option: str,
-        attempt: Callable[[str], str],
-        *,
-        offer: bool = False,
-    ) -> str:
-        """Repeat the question until `attempt` accepts the answer. `offer`: `given` is only the default."""
-        proposal = given if offer and self.interactive else None
-        while True:
-            text = self.answer(question, None if proposal else given, option, default=proposal)
-            try:
-                print_message(attempt(text))
-            except BaoBackupError as error:
-                if not self.interactive:
-                    raise
-                print_message(f"{error.reason}: {error.message}")
-                given, proposal = None, text
-            else:
-                return text
+def _print_next_steps(document: OpenBaoCluster, file: Path) -> None:
+    policy = to_hcl(rules(request_of_document(document, Purpose.BACKUP, Accounts("", ""))))
+    print_message("this policy is all that the login needs:")
+    for line in ("", *policy.splitlines(), ""):
+        print_message(f"  {line}".rstrip())
+    config = f"--config {shlex.quote(str(file))}"
+    print_message(f"next: bao-backup policy {config}   # commands for this policy, and the store's")
+    print_message(f"      bao-backup check {config}    # tries everything, and stores no backup")
+    print_message(f"      bao-backup backup {config}   # the first backup")
+    print_message(f"      bao-backup serve {config}    # from now on, by the schedule")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
@@ -31,6 +32,11 @@ class NewFiles:
             hint = "remove it, or choose a --file in another folder"
             raise ConfigurationError(f"write {file}", "it exists, and holds something else", hint=hint)
         self._files[file] = text, mode
+
+    def add_secret(self, folder: Path, values: Mapping[str, str]) -> None:
+        """Add a Secret: one file for each key. Raises as `add` does."""
+        for key, value in values.items():
+            self.add(folder / key, f"{value}\n")
 
     def write(self) -> None:
         """Write all files. Raises ConfigurationError after it has removed what it made."""

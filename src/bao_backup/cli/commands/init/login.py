@@ -1,0 +1,105 @@
+"""The login of `init`: finds or asks for its credentials, and tries them at the server."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from bao_backup.adapters.openbao.login import read_token
+from bao_backup.cli.commands.init.files import NewFiles
+from bao_backup.cli.commands.init.questions import DOING, Questions
+from bao_backup.cli.selection.server import ServerOptions, select_login
+from bao_backup.core.check.server import judge_login, judge_token
+from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.server import LoginError
+from bao_backup.core.restore.preconditions import SNAPSHOT_PATH
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.terminal.output import print_message
+from bao_backup.wiring import connect
+
+#: The methods whose credentials a person can type, with the keys of their Secrets.
+METHODS: Mapping[str, tuple[str, ...]] = {
+    AuthMethod.TOKEN.value: ("token",),
+    AuthMethod.APPROLE.value: ("role_id", "secret_id"),
+    AuthMethod.USERPASS.value: ("username", "password"),
+    AuthMethod.LDAP.value: ("username", "password"),
+}
+
+
+def secret_of(method: AuthMethod) -> str:
+    """The name of the Secret with this method's credentials."""
+    return f"openbao-{method}"
+
+
+class LoginQuestion:
+    """Tries one login after the other. `credentials` are those of the last one, unless it has files."""
+
+    def __init__(
+        self, ask: Questions, connection: ConnectionSpec, options: ServerOptions, secrets: Path
+    ) -> None:
+        self._ask = ask
+        self._connection = connection
+        self._options = options
+        self._secrets = secrets
+        self._tried_shell = False
+        self.credentials: dict[str, str] = {}
+
+    def attempt(self, name: str) -> str:
+        """Log in by this method, and return a sentence about it. Raises ConfigurationError, LoginError."""
+        if name not in METHODS:
+            # The answer is not repeated: somebody may have pasted a token.
+            hint = f"choose one of {', '.join(METHODS)}; write any other into spec.backup.auth afterwards"
+            raise ConfigurationError(DOING, "init does not know this login method", hint=hint)
+        method = AuthMethod(name)
+        folder = self._secrets / secret_of(method)
+        self.credentials = {}
+        if method is AuthMethod.TOKEN:
+            self.credentials = {"token": self._find_token()}
+        elif self._ask.interactive and not folder.exists():
+            self.credentials = {key: self._ask.secret(f"Login: {key}") for key in METHODS[name]}
+        else:
+            return self._log_in(method, folder)
+        # Logins read files, and nothing is written beside the document until every answer works.
+        with tempfile.TemporaryDirectory() as private:
+            files = NewFiles()
+            files.add_secret(Path(private), self.credentials)
+            files.write()
+            return self._log_in(method, Path(private))
+
+    def _find_token(self) -> str:
+        """The token of the shell. A person types one if there is none, or if it has failed."""
+        if not self._tried_shell:
+            self._tried_shell = True
+            try:
+                return read_token(
+                    select_login(self._connection, self._options, os.environ, Path.home())
+                ).value
+            except ConfigurationError as error:
+                if not self._ask.interactive:
+                    raise
+                print_message(error.why)
+        return self._ask.secret("Token for backups")
+
+    def _log_in(self, method: AuthMethod, folder: Path) -> str:
+        auth = Auth(method=method, file=str(folder))
+        bao = connect(ServerAccess(connection=self._connection, auth=auth, login_source="the login"))
+        leader = bao.find_leader()
+        bao.login(leader)
+        try:
+            rights = bao.capabilities(
+                leader, [SNAPSHOT_PATH]
+            )  # raises for a token that the server does not know
+            facts = bao.login_facts(leader) if method is AuthMethod.TOKEN else None
+        finally:
+            try:
+                bao.revoke(leader)
+            except LoginError as error:
+                print_message(f"warning: {error.message}")
+        line = judge_token(facts) if facts and facts.known else judge_login(method, leader.address)
+        lacks = rights is None or not rights[SNAPSHOT_PATH] & {"read", "root"}
+        notes = (line.words, line.remedy, "it needs the policy that is printed at the end" if lacks else "")
+        return "login: " + "; ".join(filter(None, notes))

@@ -1,0 +1,133 @@
+"""Every command that talks to a server works in a shell in which `bao` works."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+from tests.harness.openbao.cluster import SERVER_NAME, RaftCluster
+from tests.harness.openbao.logins import allow_snapshots, enable_approle
+from tests.harness.proxies.tcp_proxy import TcpProxy
+
+from bao_backup.core.errors.server import ServerUntrustedError, SnapshotDeniedError
+
+pytestmark = pytest.mark.servers
+
+
+@dataclass
+class Shell:
+    """A folder and variables. The target is `backups` in the folder, and the unseal key is in `keys`."""
+
+    folder: Path
+    variables: dict[str, str]
+
+    def run(self, line: str, code: int = 0) -> subprocess.CompletedProcess[str]:
+        """Run a command with the unseal key as its input, and expect this exit code."""
+        command = [
+            sys.executable,
+            "-m",
+            "bao_backup",
+            *line.replace("$T", f"file://{self.folder}/backups").split(),
+        ]
+        variables = {"HOME": str(self.folder), "PATH": os.environ["PATH"], **self.variables}
+        keys = (self.folder / "keys").read_text()
+        done = subprocess.run(
+            command, cwd=self.folder, env=variables, input=keys, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == code, done.stdout + done.stderr
+        return done
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory, server_binary: Path) -> Iterator[RaftCluster]:
+    """One node that demands a client certificate, and makes root tokens."""
+    folder = tmp_path_factory.mktemp("shell")
+    with RaftCluster(folder, server_binary, without_token=True, demands_certificates=True) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def shell(cluster: RaftCluster, tmp_path: Path) -> Iterator[Shell]:
+    """Each variable is needed: the address is in no certificate. The folder of CAs has a relative path."""
+    assert cluster.authority is not None
+    for folder in ("backups", "cas"):
+        (tmp_path / folder).mkdir()
+    shutil.copy(cluster.authority.ca_file, tmp_path / "cas")
+    (tmp_path / "keys").write_text(cluster.unseal_key)
+    (tmp_path / ".vault-token").write_text(cluster.root_token)
+    client = cluster.authority.issue("person", ())
+    with TcpProxy(cluster.leader().url, host="127.0.0.77") as proxy:
+        variables = {"VAULT_ADDR": proxy.url, "VAULT_CAPATH": "cas", "BAO_TLS_SERVER_NAME": SERVER_NAME}
+        certificate = {"BAO_CLIENT_CERT": str(client.certificate), "BAO_CLIENT_KEY": str(client.key)}
+        yield Shell(tmp_path, variables | certificate)
+
+
+def test_restores(shell: Shell, cluster: RaftCluster) -> None:
+    """A secret comes back by itself, and with the whole backup."""
+    cluster.write_secret("app", {"password": "right"})
+    shell.run("check --target $T")
+    shell.run("backup --target $T")
+    for restore in ("secrets restore latest secret/app --unseal-keys keys", "restore --latest"):
+        cluster.write_secret("app", {"password": "wrong"})
+        assert shell.variables["VAULT_ADDR"] in shell.run(f"{restore} --target $T --yes").stderr
+        assert cluster.read_secret("app") == {"password": "right"}
+
+
+def test_the_namespace_of_a_secret(shell: Shell, cluster: RaftCluster) -> None:
+    """BAO_NAMESPACE selects the secret as it does for `bao`, and does not disturb a backup."""
+    cluster.ask("PUT", "sys/namespaces/team")
+    cluster.ask("PUT", "team/sys/mounts/secret", {"type": "kv"})
+    cluster.ask("PUT", "team/secret/app", {"of": "team"})
+    cluster.write_secret("app", {"of": "root"})
+    shell.variables["BAO_NAMESPACE"] = "team"
+    shell.run("backup --target $T")
+    secret = "latest secret/app --target $T --unseal-keys keys -q"
+    assert shell.run(f"secrets get {secret} --field of").stdout.strip() == "team"
+    assert shell.run(f"secrets get {secret} --field of --namespace /").stdout.strip() == "root"
+    cluster.ask("DELETE", "team/secret/app")
+    assert "the namespace team/" in shell.run(f"secrets restore {secret} --yes").stderr
+    assert cluster.ask("GET", "team/secret/app")["data"] == {"of": "team"}
+
+
+def test_root_token(shell: Shell, cluster: RaftCluster) -> None:
+    """It needs no login."""
+    (shell.folder / ".vault-token").unlink()
+    token = shell.run("root-token").stdout.strip()
+    assert cluster.ask("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
+
+
+@pytest.mark.parametrize("line", ["root-token", "secrets restore a.snap secret/app --unseal-keys keys --yes"])
+def test_keys_and_secrets_go_to_no_unverified_server(shell: Shell, line: str) -> None:
+    """BAO_SKIP_VERIFY does not count for them."""
+    shell.variables |= {"VAULT_CAPATH": "", "BAO_SKIP_VERIFY": "true"}
+    assert "its certificate is refused" in shell.run(line, ServerUntrustedError.exit_code).stderr
+
+
+def test_init(shell: Shell) -> None:
+    """The document works without the shell. With it, no secret goes to the shell's server unasked."""
+    assert "the token does not expire" in shell.run("init --target $T").stderr
+    Shell(shell.folder, {}).run("backup --config clusters.yaml")
+    refused = shell.run(
+        "secrets restore --config clusters.yaml latest secret/app --unseal-keys keys --yes", 1
+    )
+    assert "give --to URL" in refused.stderr
+
+
+@pytest.mark.parametrize("allowed", [True, False])
+def test_init_tries_the_rights_of_a_login(shell: Shell, cluster: RaftCluster, allowed: bool) -> None:
+    """A login that cannot back up yet is named as such, and the trial leaves no token behind."""
+    role = enable_approle(cluster, [allow_snapshots(cluster) if allowed else "default"])
+    secret = shell.folder / "secrets" / "openbao-approle"
+    secret.mkdir(parents=True)
+    (secret / "role_id").write_text(role.role_id)
+    (secret / "secret_id").write_text(role.secret_id)
+    tokens = cluster.ask("LIST", "auth/token/accessors")["data"]["keys"]
+    assert ("it needs the policy" in shell.run("init --target $T --login approle").stderr) != allowed
+    assert set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"]) <= set(tokens)
+    shell.run("backup --config clusters.yaml", 0 if allowed else SnapshotDeniedError.exit_code)
