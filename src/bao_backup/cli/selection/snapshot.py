@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -77,7 +77,7 @@ class Opening:
         """Open several snapshots. Asks for keys again only if the previous ones do not open the next."""
         with stopped_by_signals() as stop, reporter_for(quiet=self.quiet) as reporter:
             context = RunContext(SystemClock(), stop, reporter)
-            found = [find_snapshot(name, self.backups) for name in names]
+            found = find_snapshots(names, self.backups)
             opened: list[OpenSnapshot] = []
             for named in found:
                 source = SnapshotSource(named.store, named.stored, context)
@@ -98,15 +98,24 @@ def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
     """Find the file `what`, or else the backup with this key (or "latest") in the store."""
-    if os.path.isfile(what):
-        file = SnapshotFile(Path(what))
-        return NamedSnapshot(file, file.head(str(Path(what))))
-    if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
-        why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
-        hint = "give an existing file, or a key with the --config or --target of its cluster"
-        raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
-    selected = select_backups(source)
-    return NamedSnapshot(selected.store, selected.store.head(selected.find(what).key), selected)
+    return find_snapshots([what], source)[0]
+
+
+def find_snapshots(names: Sequence[str], source: ClusterSelection) -> list[NamedSnapshot]:
+    """Find several snapshots. The document is read and the store is opened once, and not at all for files."""
+    found, selected = [], None
+    for what in names:
+        if os.path.isfile(what):
+            file = SnapshotFile(Path(what))
+            found.append(NamedSnapshot(file, file.head(str(Path(what)))))
+            continue
+        if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
+            why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
+            hint = "give an existing file, or a key with the --config or --target of its cluster"
+            raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
+        selected = selected or select_backups(source)
+        found.append(NamedSnapshot(selected.store, selected.store.head(selected.find(what).key), selected))
+    return found
 
 
 def write_statement(

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import os
-
 import click
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.snapshot import find_snapshot
+from bao_backup.cli.selection.snapshot import NamedSnapshot, find_snapshots
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes
 from bao_backup.core.text import count_in_words, size_in_words
@@ -55,7 +53,7 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
     """
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
-        before, after = (_read(what, source, context) for what in (first, second))
+        before, after = (_read(found, context) for found in find_snapshots((first, second), source))
     changes = area_changes(before.inventory, after.inventory)
     if output == "json":
         print_json({"before": before, "after": after, "areas": changes})
@@ -76,10 +74,9 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
     print_message(f"{count_in_words(len(changes), 'area')} changed")
 
 
-def _read(what: str, source: ClusterSelection, context: RunContext) -> _Side:
+def _read(found: NamedSnapshot, context: RunContext) -> _Side:
     """The inventory of a stored backup from its receipt, that of a file from the file itself."""
-    found = find_snapshot(what, source)
-    if os.path.isfile(what):
+    if found.selected is None:
         contents = read_whole(found.store, found.stored, context)
         return _Side(name=found.name, snapshot=contents.meta, inventory=contents.inventory)
     receipt = read_receipt(found.store, found.stored.key)
