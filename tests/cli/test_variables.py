@@ -7,8 +7,7 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World
 
-from bao_backup.cli.program import COMMANDS, program
-from bao_backup.cli.variables import variable_of
+from bao_backup.cli.program import COMMANDS, program, variable_of
 
 
 def options_of(command: click.Command, name: str) -> list[tuple[str, click.Option]]:

@@ -14,7 +14,6 @@ from bao_backup import __version__
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.manager import load
-from bao_backup.cli.variables import add_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.signals import answering_interrupts
@@ -117,6 +116,28 @@ class Commands(click.Group):
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature
         with formatter.section("Commands"):
             formatter.write_dl([(name, words) for name, (_, words) in COMMANDS.items()])
+
+
+def add_variables(command: click.Command, name: str) -> None:
+    """Give each option of this command, and of the commands below it, its variable. May be repeated.
+
+    Options that select the cluster and its backups also have a short variable for all commands, such as
+    BAO_BACKUP_TARGET. Runs of managers inherit none of these variables.
+    """
+    if isinstance(command, click.Group):
+        for below in command.commands.values():
+            add_variables(below, f"{name} {below.name}")
+    for option in command.params:
+        if isinstance(option, click.Option):
+            known = [option.envvar] if isinstance(option.envvar, str) else list(option.envvar or ())
+            own = variable_of(name, option)
+            option.envvar = known if own in known else [own, *known]
+
+
+def variable_of(command: str, option: click.Option) -> str:
+    """The variable of an option: "restore" and --expect-sha256 -> BAO_BACKUP_RESTORE_EXPECT_SHA256."""
+    long = next(name for name in option.opts if name.startswith("--"))
+    return "_".join(("BAO_BACKUP", *command.split(), long.removeprefix("--"))).replace("-", "_").upper()
 
 
 @click.command(

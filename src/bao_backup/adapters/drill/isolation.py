@@ -1,4 +1,7 @@
-"""Proves from outside that the process behind a socket reaches nothing."""
+"""Proves from outside that the process behind a socket reaches nothing.
+
+It stands apart from the code that isolates the process, so that a reviewer can read the proof alone.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A bandwidth limit: a token bucket that returns the time to wait before the next bytes."""
+"""A bandwidth limit: a token bucket that returns the time to wait before the next bytes.
+
+It is a decision without a clock, so it stays in the core although only one flow uses it.
+"""
 
 from __future__ import annotations
 

@@ -10,8 +10,8 @@ from obstore import exceptions
 
 from bao_backup.adapters.storage.credentials.cache import EARLY, PAUSE, TRIES, WAIT
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.s3.credentials import S3CredentialProvider
 from bao_backup.adapters.storage.s3.identity import IssuedKeys, Keys
+from bao_backup.adapters.storage.s3.open import S3CredentialProvider
 from bao_backup.core.errors.storage import StorageError, StorageLoginError, StorageUnavailableError
 
 BEGIN = datetime(2026, 11, 22, 2, tzinfo=UTC)

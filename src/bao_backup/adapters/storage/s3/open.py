@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from obstore.store import S3Store
 
 from bao_backup.adapters.storage.adapter import StoreAdapter
+from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCredentials
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import (
@@ -28,7 +29,6 @@ from bao_backup.adapters.storage.object_store.pages import ListingPage, page_que
 from bao_backup.adapters.storage.object_store.store import CloudStore, DeleteMany, ObjectStoreHandle
 from bao_backup.adapters.storage.s3.addresses import STS_ENDPOINT, amazon_domain, bucket_url
 from bao_backup.adapters.storage.s3.codes import STORE
-from bao_backup.adapters.storage.s3.credentials import S3CredentialProvider
 from bao_backup.adapters.storage.s3.identity import (
     Identity,
     IssuedKeys,
@@ -49,9 +49,27 @@ from bao_backup.core.storage.objects import Stored
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
-    from obstore.store import S3Config
+    from obstore.store import S3Config, S3Credential
 
 DEFAULT_REGION = "us-east-1"
+
+
+class S3CredentialProvider(CredentialCache[IssuedKeys]):
+    """One identity's keys. The library calls it for each signature or now and then; any thread may."""
+
+    def __call__(self) -> S3Credential:
+        """The keys as the library takes them. Raises as `keys`."""
+        issued = self.current()
+        return {
+            "access_key_id": issued.keys.key,
+            "secret_access_key": issued.keys.secret,
+            "token": issued.keys.token,
+            "expires_at": issued.expires,
+        }
+
+    def keys(self) -> Keys:
+        """The keys that are good now. Raises StorageError where there are none."""
+        return self.current().keys
 
 
 def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> CloudStore:
