@@ -11,8 +11,8 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from types import TracebackType
-from typing import Self
+
+from tests.harness.running import Running
 
 HEALTHY = b'{"initialized":true,"sealed":false,"standby":false,"version":"2.4.4"}'
 GZIP_HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/gzip\r\n"
@@ -61,7 +61,7 @@ def reply(status: int, body: bytes = b"", *headers: str) -> Script:
     return Script(("\r\n".join(lines).encode() + body,))
 
 
-class ScriptedServer:
+class ScriptedServer(Running):
     """Listens on loopback; answers each path with its script, and all others with an empty 404."""
 
     def __init__(
@@ -130,13 +130,12 @@ class ScriptedServer:
         if script.end is End.RESET:
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
-    def __enter__(self) -> Self:
+    def start(self) -> None:
+        """Accept connections."""
         self._threads[0].start()
-        return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def stop(self) -> None:
+        """Stop listening."""
         self._ended.set()
         for each in (self._listener, *self._open):
             with contextlib.suppress(OSError):

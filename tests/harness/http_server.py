@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import socket
 import ssl
 import threading
@@ -50,6 +51,11 @@ class HttpResponse:
     status: int = 200
     body: str | bytes = field(repr=False, default=b"")
     headers: Mapping[str, str] = field(default_factory=dict)
+
+
+def json_response(status: int, content: object, headers: Mapping[str, str] | None = None) -> HttpResponse:
+    """An answer with this content as JSON."""
+    return HttpResponse(status, json.dumps(content), {"Content-Type": "application/json", **(headers or {})})
 
 
 #: Ends the connection without an answer.

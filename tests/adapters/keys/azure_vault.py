@@ -7,14 +7,12 @@ from __future__ import annotations
 
 import json
 import ssl
-import threading
 from base64 import urlsafe_b64decode, urlsafe_b64encode
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from types import TracebackType
-from typing import Any, Self, cast
+from typing import Any
 
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
+from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer, json_response
 
 KEY = "/keys/seal"
 VERSION = "78deebed173b48e48f55abf87ed4cf71"
@@ -22,27 +20,15 @@ TOKEN = "token-of-the-identity"
 RSA_OAEP_256 = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
 
 
-class AzureVault(ThreadingHTTPServer):
+class AzureVault(HttpServer):
     """Has one version of one RSA key. `asked` has the paths that were requested with a token."""
 
     def __init__(self, tls: ssl.SSLContext) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.socket = tls.wrap_socket(self.socket, server_side=True)
-        self.url = f"https://127.0.0.1:{self.server_port}"
         self._key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
         self.denied = False
         self.has_identity = True
         self.asked: list[str] = []
-
-    def __enter__(self) -> Self:
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.shutdown()
-        self.server_close()
+        super().__init__(self._route, context=tls)
 
     def wrap(self, data: bytes) -> bytes:
         """The data encrypted with the key."""
@@ -78,38 +64,15 @@ class AzureVault(ThreadingHTTPServer):
         token = {"access_token": TOKEN, "expires_on": "4102444800", "token_type": "Bearer"}
         return 200, token | {"resource": self.url}
 
-
-class _Handler(BaseHTTPRequestHandler):
-    def do_GET(self) -> None:
-        self._answer()
-
-    def do_POST(self) -> None:
-        self._answer()
-
-    def _answer(self) -> None:
-        vault = cast("AzureVault", self.server)
-        path = self.path.partition("?")[0]
-        body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
-        if path == "/token":
-            status, content = vault.identify()
-        elif self.headers.get("Authorization") == f"Bearer {TOKEN}":
-            status, content = vault.answer(path, body)
-        else:
-            status, content = 401, _error("Unauthorized")
-        answer = json.dumps(content).encode()
-        self.send_response(status)
-        self.send_header("Content-Type", "application/json")
-        self.send_header("Content-Length", str(len(answer)))
-        if status == 401:
-            # The library wants the resource to be a parent domain of the vault's host.
-            resource = vault.url.replace("127.0.0.1", "0.0.1")
-            where = f'authorization="https://127.0.0.1/tenant", resource="{resource}"'
-            self.send_header("WWW-Authenticate", f"Bearer {where}")
-        self.end_headers()
-        self.wfile.write(answer)
-
-    def log_message(self, *_: object) -> None:
-        """Say nothing."""
+    def _route(self, request: HttpRequest) -> HttpResponse:
+        if request.path == "/token":
+            return json_response(*self.identify())
+        if request.headers.get("authorization") == f"Bearer {TOKEN}":
+            return json_response(*self.answer(request.path, request.body))
+        # The library wants the resource to be a parent domain of the vault's host.
+        resource = self.url.replace("127.0.0.1", "0.0.1")
+        where = f'authorization="https://127.0.0.1/tenant", resource="{resource}"'
+        return json_response(401, _error("Unauthorized"), {"WWW-Authenticate": f"Bearer {where}"})
 
 
 def as_text(value: bytes) -> str:

@@ -11,16 +11,16 @@ import socket
 import threading
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from types import TracebackType
-from typing import Self
 from urllib.parse import urlsplit
+
+from tests.harness.running import Running
 
 #: Bodies of more bytes are parts of backups.
 LARGE = 100_000
 _OF_THE_WAY = {"connection", "transfer-encoding", "keep-alive", "proxy-connection", "content-length"}
 
 
-class ForwardProxy:
+class ForwardProxy(Running):
     """Listens on loopback."""
 
     def __init__(self, server: str) -> None:
@@ -89,13 +89,12 @@ class ForwardProxy:
         self.url = f"http://127.0.0.1:{self._http.server_port}"
         self._thread = threading.Thread(target=self._http.serve_forever, args=[0.05], daemon=True)
 
-    def __enter__(self) -> Self:
+    def start(self) -> None:
+        """Accept connections."""
         self._thread.start()
-        return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def stop(self) -> None:
+        """Stop listening."""
         self._http.shutdown()
         self._http.server_close()
         self._thread.join()
