@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 from msgspec import structs
 
@@ -26,3 +28,15 @@ def test_a_provider_is_whole(provider: Provider) -> None:
 def test_schemes_differ() -> None:
     """A URL names one provider."""
     assert len({provider.facts.scheme for provider in Provider}) == len(Provider)
+
+
+def test_the_page_of_options_follows_the_records() -> None:
+    """Its table has a dash for each option that a provider lacks, and for no provider that has it."""
+    page = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="utf-8")
+    table = page.partition("| field | S3 | Google Cloud | Azure | folder |\n")[2].partition("\n\n")[0]
+    rows = [line.strip("| ").split(" | ") for line in table.splitlines()]
+    columns = (Provider.S3, Provider.GCS, Provider.AZURE, Provider.FILE)
+    for option in {option for provider in Provider for option in provider.facts.lacks}:
+        [cells] = [cells for names, *cells in rows if f"`{option}" in names]
+        dashed = {provider for provider, cell in zip(columns, cells, strict=True) if cell.startswith("-")}
+        assert dashed == {provider for provider in Provider if option in provider.facts.lacks}, option

@@ -21,7 +21,6 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.documents.status import StartRun
-from bao_backup.core.documents.upkeep import RestoreTestSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.job import job_settings
 from bao_backup.core.resolve.restore_job import restore_settings_from_documents
@@ -156,7 +155,7 @@ def parts_of(kind: inspect.Type) -> Iterator[type[msgspec.Struct]]:
 
 @pytest.mark.parametrize("kind", [RunSettings, RestoreSettings])
 def test_no_part_of_the_settings_passes_over_a_field(kind: type[Value]) -> None:
-    """Each part refuses unknown fields, except restore drills: only `serve` runs them, in one release."""
-    parts = set(parts_of(inspect.type_info(kind))) - {RestoreTestSpec}
+    """Each part refuses unknown fields."""
+    parts = set(parts_of(inspect.type_info(kind)))
     assert len(parts) > 10
     assert [part for part in parts if not part.__struct_config__.forbid_unknown_fields] == []
