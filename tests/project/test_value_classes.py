@@ -22,7 +22,7 @@ REASONS: dict[str, frozenset[str]] = {
             *("Observed", "ObservedRestore", "ClusterView", "SeenRestore", "ClusterFigures"),
         }
     ),
-    "one run, as status, manager and executor need it; they are to become fewer": frozenset(
+    "one run in the status and in the settings, two formats that change apart (decision 27)": frozenset(
         {"Attempt", "StartRun", "JobWork", "RunSettings", "RestoreSettings"}
     ),
     "formats with readers of their own: receipts, results, status, output": frozenset(
