@@ -71,6 +71,19 @@ def test_a_profile_of_aws_that_assumes_a_role(tmp_path: Path) -> None:
         assert "no credentials were found" in nobody.complaint
 
 
+@pytest.mark.parametrize("options", ["", "&region=eu-central-1"])
+@pytest.mark.parametrize(
+    ("program", "reason"),
+    [(PROGRAM, "correct AWS_PROFILE"), (PROGRAM.replace("sys.path.append", ""), "ExtraMissing")],
+    ids=["mistyped", "without the library"],
+)
+def test_a_profile_that_cannot_be_used(tmp_path: Path, program: str, reason: str, options: str) -> None:
+    """The error names the cause, whether the profile is first needed for the region or for the keys."""
+    target = f"s3://backups?endpoint=http://127.0.0.1:1{options}"
+    answer = run(program, "list", "--target", target, HOME=str(tmp_path), AWS_PROFILE="typo")
+    assert reason in answer.complaint
+
+
 def test_a_login_of_gcloud(tmp_path: Path) -> None:
     """As `gcloud auth application-default login` writes it for a person of another identity provider."""
 

@@ -9,6 +9,7 @@ from threading import Lock
 from typing import Generic, Protocol, TypeVar
 
 from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
 
 #: A credential is renewed this long before it expires, or when a quarter of its lifetime is left. In its last
@@ -58,14 +59,14 @@ class CredentialCache(Generic[T]):
         self._renew_at: datetime | None = None
 
     def current(self) -> T:
-        """The valid credentials. Raises StorageError if there are none."""
+        """The valid credentials. Raises the error of `fetch` if there are none."""
         with self._lock:
             issued = self._issued
             if issued is not None and (self._renew_at is None or self._now() < self._renew_at):
                 return issued
             try:
                 issued = self._fetch_with_retries()
-            except StorageError as error:
+            except BaoBackupError as error:
                 if issued is None or issued.expires is None or issued.expires <= self._now():
                     # The library only keeps the text of this exception.
                     self._translator.no_keys = error

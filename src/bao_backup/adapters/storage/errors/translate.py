@@ -91,7 +91,7 @@ class Translator:
         self._secrets: tuple[str, ...] = ()
         self.hide(*secrets)
         #: Why there are no credentials. None if there are some, or if they were not needed yet.
-        self.no_keys: StorageError | None = None
+        self.no_keys: BaoBackupError | None = None
         #: The proxy that the library's requests go through, as `shown_proxy` names it; empty: none.
         self.proxy = ""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from bao_backup.adapters.storage.credentials.user_login import load_library
 from bao_backup.adapters.storage.s3.identity import IssuedKeys, Keys, Profile
@@ -15,9 +16,8 @@ LIFE = timedelta(minutes=10)
 def fetch_profile(identity: Profile, doing: str) -> IssuedKeys:
     """Valid keys. Raises StorageLoginError or ExtraMissingError."""
     doing = f"{doing} with {identity.in_words}"
-    boto3, errors = load_library("boto3", "aws", doing), load_library("botocore.exceptions", "aws", doing)
+    session, errors = _open_session(doing), load_library("botocore.exceptions", "aws", doing)
     try:
-        session = boto3.Session()
         if identity.role:
             order = {"RoleArn": identity.role, "RoleSessionName": "bao-backup"}
             given = session.client("sts", region_name=identity.region).assume_role(**order)["Credentials"]
@@ -39,6 +39,15 @@ def fetch_profile(identity: Profile, doing: str) -> IssuedKeys:
 
 
 def region_of_profile(doing: str) -> str:
-    """The region of the profile. Empty if it has none."""
-    region = load_library("boto3", "aws", doing).Session().region_name
-    return str(region or "")
+    """The region of the profile. Empty if it has none. Raises StorageLoginError or ExtraMissingError."""
+    return str(_open_session(doing).region_name or "")
+
+
+def _open_session(doing: str) -> Any:
+    boto3, errors = load_library("boto3", "aws", doing), load_library("botocore.exceptions", "aws", doing)
+    try:
+        return boto3.Session()
+    except errors.BotoCoreError as error:
+        why = f"the AWS profile cannot be read ({type(error).__name__})"
+        hint = "correct AWS_PROFILE or ~/.aws/config; aws configure list-profiles shows the names"
+        raise StorageLoginError(doing, why, hint=hint) from None
