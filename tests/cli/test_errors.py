@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from pathlib import Path
 
 import click
 import pytest
@@ -71,3 +73,10 @@ def test_with_json_an_error_leaves_standard_output_empty(
     answer = command(*arguments.split(), "--output", "json")
     assert (answer.code, answer.out) == (5, "")
     assert "BucketNotFound" in answer.complaint
+
+
+def test_no_hint_installs_the_bare_name() -> None:
+    """Results, statuses and the API show hints unchanged. In a public index the name may be a stranger's."""
+    sources = (Path(__file__).parents[2] / "src").rglob("*.py")
+    bare = re.compile(r"pip install '?bao-backup")
+    assert [file.name for file in sources if bare.search(file.read_text(encoding="utf-8"))] == []

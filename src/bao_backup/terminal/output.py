@@ -17,8 +17,8 @@ import msgspec
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
 from bao_backup.terminal.table import Layout, format_table
 
-#: Errors name an extra as if the program came from an index.
-_EXTRA = re.compile(r"'bao-backup\[([\w,]+)\]'")
+#: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
+_EXTRA = re.compile(r"'/path/to/bao-backup\[([\w,]+)\]'")
 
 output_option = click.option(
     "--output",

@@ -127,7 +127,7 @@ def _load(module: str, extra: str) -> ModuleType:
     try:
         return importlib.import_module(module)
     except ImportError:
-        hint = f"install the extra, as pip install 'bao-backup[keys,{extra}]'"
+        hint = f"install the extra, as pip install '/path/to/bao-backup[keys,{extra}]'"
         why = f"the library {module} is not installed"
         raise ExtraMissingError("open the backup's seal", why, hint=hint) from None
 

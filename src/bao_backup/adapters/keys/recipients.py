@@ -36,7 +36,7 @@ def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
     try:
         pyrage = importlib.import_module("pyrage")
     except ImportError:
-        hint = "install the extra, as pip install 'bao-backup[age]'"
+        hint = "install the extra, as pip install '/path/to/bao-backup[age]'"
         raise ExtraMissingError(_DOING, "the library pyrage is not installed", hint=hint) from None
     try:
         encrypted: bytes = pyrage.encrypt(text, [pyrage.x25519.Recipient.from_str(recipient)])

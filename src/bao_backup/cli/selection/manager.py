@@ -67,7 +67,7 @@ def load(module: str) -> ModuleType:
     except ModuleNotFoundError as error:
         if error.name not in _LIBRARIES:
             raise
-        hint = "install the Kubernetes libraries: pip install 'bao-backup[operator]'"
+        hint = "install the Kubernetes libraries: pip install '/path/to/bao-backup[operator]'"
         raise ConfigurationError(
             "connect to Kubernetes", f"{error.name} is not installed", hint=hint
         ) from error

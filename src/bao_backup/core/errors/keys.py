@@ -10,7 +10,7 @@ class ExtraMissingError(ConfigurationError):
     """A library that only some commands need is not installed."""
 
     reason = "ExtraMissing"
-    default_hint = "install the extra, as pip install 'bao-backup[keys]'"
+    default_hint = "install the extra, as pip install '/path/to/bao-backup[keys]'"
 
 
 class KeysUnusableError(ConfigurationError):

@@ -40,5 +40,5 @@ def load_library(module: str, extra: str, doing: str) -> ModuleType:
         return importlib.import_module(module)
     except ImportError:
         why = f"the library {module} is not installed"
-        hint = f"install the extra, as pip install 'bao-backup[{extra}]'"
+        hint = f"install the extra, as pip install '/path/to/bao-backup[{extra}]'"
         raise ExtraMissingError(doing, why, hint=hint) from None

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 #: The metadata service of Google's machines and pods. `GCE_METADATA_HOST` can replace it.
 METADATA_HOST = "metadata.google.internal"
 VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
-EXTRA = "install the extra, as pip install 'bao-backup[gcp]', or use a workload identity"
+EXTRA = "install the extra, as pip install '/path/to/bao-backup[gcp]', or use a workload identity"
 #: The types of the files that gcloud writes for a person.
 _OF_PEOPLE = ("authorized_user", "external_account_authorized_user", "impersonated_service_account")
 #: The hint for every invalid credentials file.
