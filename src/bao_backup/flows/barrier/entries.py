@@ -50,7 +50,7 @@ class SnapshotReading:
                     self._archive.feed(chunk[start : start + INPUT_SIZE])
                     batch, self._batch = self._batch, []
                     yield batch
-                context.reporter.progress(self._archive.size)
+                context.reporter.progress(self._archive.size, stored.size)
             self._records.finish()
             self._archive.finish()
 

@@ -2,23 +2,17 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 
 import click
 
 from bao_backup.cli.commands.catalog.catalogue import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.text import size_in_words
-from bao_backup.flows.cancellation import Cancellation
-from bao_backup.ports import Reporter
 from bao_backup.terminal.key_list import KeyList
 from bao_backup.terminal.output import output_option, print_json, print_pairs, quiet_option, write_out
 from bao_backup.terminal.progress import reporter_for
@@ -30,7 +24,6 @@ Examples:
   bao-backup inspect --config clusters.yaml latest
   bao-backup inspect --target s3://backups --cluster default/vault latest
 """
-CHUNK = 1024 * 1024
 
 
 @click.command("inspect", epilog=EPILOG)
@@ -58,7 +51,7 @@ def inspect_command(
     with ExitStack() as stack:
         listed = stack.enter_context(KeyList()) if keys else None
         reader = ArchiveReader(on_key=listed.note if listed else None)
-        contents = _prove(reader, what, _chunks(what, source), quiet=quiet)
+        contents = _prove(reader, what, source, quiet=quiet)
         if output == "json":
             (listed.print_json if listed else print_json)({"contents": contents})
             return
@@ -70,43 +63,15 @@ def inspect_command(
             listed.print_table()
 
 
-def _prove(reader: ArchiveReader, what: str, chunks: Iterator[bytes], *, quiet: bool) -> Contents:
+def _prove(reader: ArchiveReader, what: str, source: ClusterSelection, *, quiet: bool) -> Contents:
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
+        found = find_snapshot(what, source)
         try:
-            return _read(reader, chunks, stop, reporter)
+            for chunk in found.store.get(found.stored.key, etag=found.stored.etag):
+                stop.raise_if_cancelled()
+                reader.feed(chunk)
+                reporter.progress(reader.size, found.stored.size)
+            return reader.finish()
         except ArchiveError as error:
             hint = "the snapshot is damaged or incomplete: do not restore from it"
             raise type(error)(f"inspect {what}", error.why, hint=hint, details=error.details) from error
-
-
-def _chunks(what: str, source: ClusterSelection) -> Iterator[bytes]:
-    if os.path.isfile(what):
-        return _file(Path(what))
-    if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
-        why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
-        hint = "give an existing file, or a key with the --config or --target of its cluster"
-        raise ConfigurationError(f"inspect {what}", why, hint=hint)
-    return _stored(what, source)
-
-
-def _read(reader: ArchiveReader, chunks: Iterator[bytes], stop: Cancellation, reporter: Reporter) -> Contents:
-    for chunk in chunks:
-        stop.raise_if_cancelled()
-        reader.feed(chunk)
-        reporter.progress(reader.size)
-    return reader.finish()
-
-
-def _file(path: Path) -> Iterator[bytes]:
-    try:
-        with path.open("rb") as file:
-            while chunk := file.read(CHUNK):
-                yield chunk
-    except OSError as error:
-        raise ConfigurationError(f"read {path}", (error.strerror or "failed").lower()) from error
-
-
-def _stored(key: str, source: ClusterSelection) -> Iterator[bytes]:
-    selected = select_backups(source)
-    head = selected.store.head(selected.find(key).key)
-    yield from selected.store.get(head.key, etag=head.etag)
