@@ -7,7 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bao_backup.terminal.table import LEAST_TEXT, Layout, format_table
+from bao_backup.core.check.report import LineState
+from bao_backup.core.documents.restore import RestorePhase
+from bao_backup.flows.catalog.verify import VerifyVerdict
+from bao_backup.terminal.table import COLOURS, LEAST_TEXT, SHORTENED, Layout, format_table
 
 KEY = "default/prod/2026-11-22T02-00-00Z-5c7ad90e.snap"
 COLUMNS = ("TAKEN", "SIZE", "STATE", "KEY")
@@ -21,13 +24,41 @@ def plain(text: str) -> list[str]:
 
 
 def test_columns_are_left_out_until_the_table_fits() -> None:
-    """In a fixed order; the key stays complete, even if nothing fits."""
+    """In a fixed order, and before the key shrinks."""
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 100))[0].split() == ["TAKEN", "SIZE", "STATE", "KEY"]
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 70))[0].split() == ["SIZE", "STATE", "KEY"]
-    assert plain(format_table(COLUMNS, ROWS, LAYOUT, 20)) == [
+    assert plain(format_table(COLUMNS, ROWS, LAYOUT, 55)) == [
         "STATE   KEY",
         f"proven  {KEY}",
     ]
+
+
+def test_a_key_that_does_not_fit_becomes_its_short_id() -> None:
+    """The columns come back that the key stood for, and a line says how to see it whole."""
+    _, row, *note = plain(format_table(COLUMNS, ROWS, LAYOUT, 54))
+    assert row == "2026-11-22 02:00:00Z  1.5 KiB  proven  5c7ad90e"
+    assert " ".join(note) == SHORTENED
+
+
+def test_rows_that_cannot_fit_become_blocks() -> None:
+    """Nothing is left out then, and the key is whole."""
+    block = ["TAKEN  2026-11-22 02:00:00Z", "SIZE   1.5 KiB", "STATE  proven", f"KEY    {KEY}"]
+    assert plain(format_table(COLUMNS, ROWS * 2, LAYOUT, 15)) == [*block, "", *block]
+
+
+@given(st.integers(60, 200), st.lists(st.integers(0, 40), max_size=9))
+def test_any_table_fits_a_usual_terminal(width: int, lengths: list[int]) -> None:
+    """However many columns it has, and also if none is optional."""
+    columns = [*map(str, range(len(lengths))), "KEY", "WHY"]
+    row = [*("x" * length for length in lengths), KEY, "because " * 20]
+    lines = plain(format_table(columns, [row], Layout(text="WHY"), width))
+    assert max(map(len, lines)) <= width
+    assert {KEY, "5c7ad90e"} & set(" ".join(lines).split())
+
+
+def test_every_state_has_a_colour() -> None:
+    """Of checks, verifications and restores."""
+    assert {*LineState, *VerifyVerdict, *RestorePhase} - COLOURS.keys() == set()
 
 
 def test_text_is_folded_below_itself() -> None:

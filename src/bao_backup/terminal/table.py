@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
@@ -17,14 +18,16 @@ LEAST_TEXT = 24
 _GOOD, _ATTENTION, _BAD, _NEUTRAL = "green", "yellow", "red", "cyan"
 #: The colours of states. A state has the same colour in every table.
 COLOURS = {
-    **dict.fromkeys(("proven", "pinned", "Proven", "Passed", "Ready", "Completed", "keep"), _GOOD),
-    **dict.fromkeys(
-        ("unproven", "misdated", "unsigned", "NotPermitted", "Blocked", "Suspended", "Removed", "drop"),
-        _ATTENTION,
-    ),
-    **dict.fromkeys(("Failed", "Failing", "lost"), _BAD),
-    **dict.fromkeys(("Running", "Adopted"), _NEUTRAL),
+    **dict.fromkeys(("proven", "pinned", "Proven", "Copied", "Passed", "Ready", "Completed", "keep"), _GOOD),
+    **dict.fromkeys(("yes", "there", "added"), _GOOD),
+    **dict.fromkeys(("unproven", "never proven", "misdated", "unsigned", "changed", "deleted"), _ATTENTION),
+    **dict.fromkeys(("NotPermitted", "Blocked", "Suspended", "Removed", "drop"), _ATTENTION),
+    **dict.fromkeys(("Failed", "Failing", "Unknown", "lost", "no", "removed", "destroyed"), _BAD),
+    **dict.fromkeys(("Pending", "Validating", "Running", "Adopted", "Skipped"), _NEUTRAL),
 }
+#: A backup's key or name, and its short id. Commands accept the id in place of the key.
+_KEY = re.compile(r"\S*Z-([0-9a-f]{8})\.snap")
+SHORTENED = "Keys are short ids here. Add `| cat` to see them whole."
 
 
 class Layout(NamedTuple):
@@ -44,21 +47,54 @@ def format_table(
 ) -> str:
     """The table as lines. `width` is the terminal's in characters; None means unlimited.
 
-    Keys are never cut or folded. The terminal wraps lines that are still too long.
+    A table that is too wide first folds its text and leaves out optional columns. Then its keys become short
+    ids. If that is not enough, each row becomes a block of lines. Keys are never cut or folded.
     """
-    table = [tuple(columns), *(tuple(one_line(cell) for cell in row) for row in rows)]
-    cells = {name: [row[index] for row in table] for index, name in enumerate(columns)}
-    widths = {name: max(map(len, column)) for name, column in cells.items()}
+    whole = [dict(zip(columns, map(one_line, row), strict=True)) for row in rows]
+    if table := _as_table(columns, whole, layout, width):
+        return table
+    short = [{name: _shorten(cell) for name, cell in row.items()} for row in whole]
+    if table := _as_table(columns, short, layout, width):
+        return f"{table}\n{textwrap.fill(SHORTENED, width or len(SHORTENED))}"
+    return "\n\n".join(_as_block(row, layout.text, width or 0) for row in whole)
+
+
+def _shorten(cell: str) -> str:
+    key = _KEY.fullmatch(cell)
+    return key[1] if key else cell
+
+
+def _as_table(columns: Sequence[str], rows: list[dict[str, str]], layout: Layout, width: int | None) -> str:
+    """The headings and the rows. Empty if they do not fit."""
+    headings = {name: name for name in columns}
+    widths = {name: max(len(row[name]) for row in (headings, *rows)) for name in columns}
     if width is not None:
-        if layout.text in cells and not any(cells[layout.text][1:]):
+        if layout.text in widths and not any(row[layout.text] for row in rows):
             del widths[layout.text]
         _fit(widths, layout, width)
-    names = [name for name in columns if name in widths]
+        if rows and sum(widths.values()) + len(GAP) * (len(widths) - 1) > width:
+            return ""
     return "\n".join(
         line
-        for number in range(len(table))
-        for line in _lines({name: cells[name][number] for name in names}, widths, layout, coloured=number > 0)
+        for row in (headings, *rows)
+        for line in _lines({name: row[name] for name in widths}, widths, layout, coloured=row is not headings)
     )
+
+
+def _as_block(row: dict[str, str], text: str, width: int) -> str:
+    """One row, with a line for each cell that has a value. Only the text is folded."""
+    indent = max(map(len, row)) + len(GAP)
+    room, lines = max(width - indent, LEAST_TEXT), list[str]()
+    for name, cell in row.items():
+        parts = textwrap.wrap(cell, room) if name == text else [cell] if cell else []
+        lines += [
+            ("" if number else name).ljust(indent) + _coloured(part) for number, part in enumerate(parts)
+        ]
+    return "\n".join(lines)
+
+
+def _coloured(cell: str) -> str:
+    return click.style(cell, fg=COLOURS[cell]) if cell in COLOURS else cell
 
 
 def _fit(widths: dict[str, int], layout: Layout, width: int) -> None:
@@ -86,7 +122,6 @@ def _lines(row: dict[str, str], widths: dict[str, int], layout: Layout, *, colou
                 shown = folded[number] if folded else ""
             align: Callable[[str, int], str] = str.rjust if name in layout.right else str.ljust
             padded = align(shown, widths[name])
-            colour = COLOURS.get(shown) if coloured else None
-            line.append(padded.replace(shown, click.style(shown, fg=colour), 1) if colour else padded)
+            line.append(padded.replace(shown, _coloured(shown), 1) if coloured else padded)
         lines.append(GAP.join(line).rstrip())
     return lines

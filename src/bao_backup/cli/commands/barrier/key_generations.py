@@ -53,7 +53,7 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
         )
         for backup, inventory in rows
     ]
-    print_table(("TAKEN", "GENERATION", "UNSEAL KEYS", "KEY"), table)
+    print_table(("TAKEN", "GENERATION", "UNSEAL KEYS", "KEY"), table, optional=("TAKEN",))
 
 
 def keys_in_words(last: OpenedBackup | None, key_generation: str, now: datetime) -> str:
