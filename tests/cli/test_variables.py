@@ -8,6 +8,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import World
 
 from bao_backup.cli.program import COMMANDS, program, variable_of
+from bao_backup.core.errors.configuration import ConfigurationError
 
 
 def options_of(command: click.Command, name: str) -> list[tuple[str, click.Option]]:
@@ -58,3 +59,16 @@ def test_short_options_are_the_same_everywhere(name: str) -> None:
     assert command is not None
     for words, option in options_of(command, name):
         assert {letters[each] for each in option.opts if each in letters} <= set(option.opts), words
+
+
+@pytest.mark.parametrize(
+    ("name", "flag"), [("check", "--wait"), ("trigger", "--timeout"), ("serve", "--grace")]
+)
+def test_seconds_may_be_a_duration(name: str, flag: str) -> None:
+    """Bare seconds still work: managers and scripts pass them."""
+    command = program.get_command(click.Context(program), name)
+    assert command is not None
+    [option] = [option for option in command.params if flag in option.opts]
+    assert [option.type(text) for text in ("90", "90.0", "1m30s")] == [90] * 3
+    with pytest.raises(ConfigurationError, match='or "3d"'):
+        option.type("soon")

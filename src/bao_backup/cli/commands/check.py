@@ -14,6 +14,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.check_settings import plan_check
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.server import ServerOptions, server_options
+from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.check.report import CheckReport, LineState, result_of
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.result import failed
@@ -72,10 +73,9 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 @output_option
 @click.option(
     "--wait",
-    type=click.FloatRange(min=0, max=DEADLINE),
+    type=Seconds(min=0, max=DEADLINE),
     default=0.0,
-    metavar="SECONDS",
-    help="How long to wait for a leader.",
+    help="How long to wait for a leader: seconds, or such as 2m.",
 )
 @result_option
 @quiet_option

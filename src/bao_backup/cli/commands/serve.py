@@ -11,6 +11,7 @@ import click
 from bao_backup.adapters.local.database import DATABASE
 from bao_backup.cli.selection.cluster import secrets_beside, secrets_option
 from bao_backup.cli.selection.manager import state_option
+from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.managers.embedded import LocalManager, figures_of
 from bao_backup.managers.folders import check_folders
 from bao_backup.managers.http import serving_web
@@ -54,11 +55,10 @@ runs; a second SIGTERM aborts them.
 )
 @click.option(
     "--grace",
-    type=click.FloatRange(0, 86400),
+    type=Seconds(0, 86400),
     default=300.0,
     show_default=True,
-    metavar="SECONDS",
-    help="How long to wait for runs after SIGTERM before they are aborted.",
+    help="How long to wait for runs after SIGTERM before they are aborted: seconds, or such as 2m.",
 )
 @click.option(
     "--log-format",

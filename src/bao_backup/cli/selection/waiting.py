@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 from math import inf
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import click
 
@@ -24,6 +24,18 @@ wait_option = click.option(
     help="How long to wait for a leader, e.g. 10m. Default: 5m; at a terminal 20s if connections are refused;"
     " and not at all for an address that is wrong.",
 )
+
+
+class Seconds(click.FloatRange):
+    """The type of an option that takes a number of seconds, or a duration such as 10m or 3d."""
+
+    name = "duration"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """The seconds. Raises ConfigurationError for a wrong unit, and click's error for a wrong number."""
+        if isinstance(value, str) and value[-1:].isalpha():
+            value = parse_duration(value).total_seconds()
+        return super().convert(value, param, ctx)
 
 
 def retry_policy(kind: type[P], wait: str | None) -> P:

@@ -16,6 +16,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 EXPECTED_DURATION = (
     'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no d or w: 7 days are "168h")'
 )
+_EXPECTED_WITH_DAYS = 'expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)'
 
 _MICROSECONDS = {
     "ns": Decimal("0.001"),
@@ -59,11 +60,13 @@ def parse_duration(text: str) -> timedelta:
         ConfigurationError: `why` says what is expected.
     """
     found = _DAYS.fullmatch(text) if len(text) <= _LONGEST_TEXT else None
-    if found is None:
-        return parse_go_duration(text)
-    weeks, days, rest = found.groups()
-    hours = 24 * (7 * int(weeks or 0) + int(days or 0))
-    return parse_go_duration(f"{hours}h{rest}")
+    go = text
+    if found is not None:
+        weeks, days, rest = found.groups()
+        go = f"{24 * (7 * int(weeks or 0) + int(days or 0))}h{rest}"
+    if len(go) > _LONGEST_TEXT or not _WHOLE.fullmatch(go):
+        raise ConfigurationError(f"read the duration {text[:_LONGEST_TEXT]!r}", _EXPECTED_WITH_DAYS)
+    return parse_go_duration(go)
 
 
 def format_duration(duration: timedelta) -> str:

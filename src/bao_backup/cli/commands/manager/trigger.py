@@ -18,6 +18,7 @@ from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.cli.commands.manager.state import open_state
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
+from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.errors.base import DeadlineError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
@@ -39,11 +40,10 @@ Examples:
 @click.option("--wait", is_flag=True, help="Wait for the end of the run, and exit with the run's exit code.")
 @click.option(
     "--timeout",
-    type=click.FloatRange(1),
+    type=Seconds(1),
     default=3600.0,
     show_default=True,
-    metavar="SECONDS",
-    help="How long to wait.",
+    help="How long to wait: seconds, or such as 2m.",
 )
 def trigger_command(
     *, state: Path, manager: ManagerSelection | None, cluster: str, wait: bool, timeout: float
