@@ -103,7 +103,7 @@ def test_log(site: Site) -> None:
     wrong = next(line for line in lines if line.get("reason") == "InvalidDocument")
     assert wrong["cluster"] == "default/bao"
     assert wrong["level"] == "warning"
-    assert "spec.backup.schedule" in wrong["message"]
+    assert re.search(r"\.yaml:\d+: spec.backup.schedule", wrong["message"])
 
 
 # --- trigger and status ------------------------------------------------------------------------

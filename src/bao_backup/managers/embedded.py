@@ -220,7 +220,7 @@ class LocalManager:
         changes = self._files.changes()
         if changes is None:
             return
-        changed = self.runtime.take_documents(changes.contents, changes.complaints)
+        changed = self.runtime.take_documents(changes.contents, changes.complaints, changes.locate)
         if not self.runtime.documents.entries:
             message = f"there is no OpenBaoCluster document in {self._files.path}: no backup is scheduled"
             self._log.write(message, reason="NoDocuments", warning=True)

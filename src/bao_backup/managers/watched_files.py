@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from bao_backup.adapters.documents import document_files, read_documents
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.adapters.documents import STANDARD_INPUT, Document, document_files, read_documents
+from bao_backup.core.errors.configuration import ConfigurationError, Problem
 
 #: Change time, size and inode of a file. The change time moves also when permissions change.
 Signature = tuple[int, int, int]
@@ -16,10 +16,19 @@ Signature = tuple[int, int, int]
 class DocumentSet(NamedTuple):
     """All documents at one moment."""
 
-    contents: list[dict[str, Any]]
+    documents: list[Document]
     #: The problems of files that cannot be read.
     complaints: list[str]
     seen: dict[str, Signature]
+
+    @property
+    def contents(self) -> list[dict[str, Any]]:
+        """The documents without their files."""
+        return [document.content for document in self.documents]
+
+    def locate(self, content: Mapping[str, Any], problems: Sequence[Problem]) -> list[Problem]:
+        """The problems of one of `contents`, each with its file and line."""
+        return next(each for each in self.documents if each.content is content).with_places(problems)
 
 
 class WatchedFiles:
@@ -38,6 +47,9 @@ class WatchedFiles:
     def __init__(self, path: Path, complain: Callable[[str], None]) -> None:
         self.path = path
         self._complain = complain
+        if path == STANDARD_INPUT:
+            why = "a manager reads them again when they change, and standard input cannot change"
+            raise ConfigurationError("read the documents", why, hint="give --config a file or a folder")
         document_files(path)
         self._taken: DocumentSet | None = None
         self._last: dict[str, Signature] = {}
@@ -67,14 +79,14 @@ class WatchedFiles:
         self._taken = changes
 
     def _read(self, files: list[Path], complaints: list[str], seen: dict[str, Signature]) -> DocumentSet:
-        contents: list[dict[str, Any]] = []
+        documents: list[Document] = []
         complaints = list(complaints)
         for file in files:
             try:
-                contents += [document.content for document in read_documents(file)]
+                documents += read_documents(file)
             except ConfigurationError as error:
                 complaints.append(error.message)
-        return DocumentSet(contents, complaints, seen)
+        return DocumentSet(documents, complaints, seen)
 
 
 def _signature(file: Path) -> Signature:

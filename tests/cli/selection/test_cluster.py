@@ -156,3 +156,18 @@ def test_a_secret_that_is_not_there(command: Command, world: World) -> None:
     assert answer.code == 1
     assert f"{world.folder / 'secrets' / 'keys'}: no such file or directory" in answer.complaint
     assert "accessKeyId" in answer.complaint
+
+
+@pytest.mark.parametrize("line", ["backup", "check", "list --all-clusters", "restore --latest"])
+def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -> None:
+    """That of the part which should contain it."""
+    document = world.document()
+    del document["spec"]["backup"]["tokenSecretRef"]
+    world.configure(document)
+    number = world.config.read_text().splitlines().index("  backup:") + 1
+    assert f"clusters.yaml:{number}: spec.backup.auth: " in command(*line.split()).complaint
+
+
+def test_a_manager_reads_no_standard_input(command: Command) -> None:
+    """It says why, and does not look for a file of that name."""
+    assert "standard input cannot change" in command("serve", config=Path("-")).complaint

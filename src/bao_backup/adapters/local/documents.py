@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from bao_backup.core.documents.cluster import CLUSTER_KIND, OpenBaoCluster, parse_cluster
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
+
+#: Adds file and line to the problems of a document.
+Locate = Callable[[Mapping[str, Any], Sequence[Problem]], Sequence[Problem]]
 
 
 class ClusterEntry(NamedTuple):
@@ -41,7 +44,9 @@ class ClusterDocuments:
         #: Problems of files, rather than of one cluster.
         self.complaints: tuple[str, ...] = ()
 
-    def replace(self, contents: Iterable[Mapping[str, Any]], complaints: Iterable[str]) -> set[str]:
+    def replace(
+        self, contents: Iterable[Mapping[str, Any]], complaints: Iterable[str], locate: Locate | None = None
+    ) -> set[str]:
         """Replace all documents; returns the clusters that changed.
 
         Where a file cannot be read (`complaints`), it may contain the clusters that are missing now.
@@ -56,6 +61,8 @@ class ClusterDocuments:
         times = Counter(_names(content) for content in named)
         for content in named:
             uid, entry = self._read(content, before, alone=times[_names(content)] == 1)
+            if entry.problems and locate:
+                entry = entry._replace(problems=tuple(locate(content, entry.problems)))
             entries[uid] = entry
         if self.complaints:
             problems = tuple(Problem("file", complaint) for complaint in self.complaints)

@@ -11,7 +11,7 @@ from typing import Any
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
 from bao_backup.adapters.local.database import DATABASE, Database
-from bao_backup.adapters.local.documents import ClusterDocuments, ClusterEntry
+from bao_backup.adapters.local.documents import ClusterDocuments, ClusterEntry, Locate
 from bao_backup.adapters.local.events import EventRow, Events
 from bao_backup.adapters.local.exclusive import hold
 from bao_backup.adapters.local.executors import Executors
@@ -100,10 +100,12 @@ class LocalRuntime:
 
     # --- documents -----------------------------------------------------------------------------
 
-    def take_documents(self, contents: list[dict[str, Any]], complaints: list[str]) -> set[str]:
+    def take_documents(
+        self, contents: list[dict[str, Any]], complaints: list[str], locate: Locate | None = None
+    ) -> set[str]:
         """Manage the clusters of these documents from now on; returns those that changed."""
         before = set(self.documents.entries)
-        changed = self.documents.replace(contents, complaints)
+        changed = self.documents.replace(contents, complaints, locate)
         for uid, entry in self.documents.entries.items():
             if uid in changed:
                 content = json.dumps(entry.content or {}, sort_keys=True)

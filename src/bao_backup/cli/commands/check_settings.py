@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
-    load_document,
     load_settings,
+    open_document,
     secrets_beside,
 )
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options
@@ -66,6 +66,6 @@ def _configured(source: ClusterSelection) -> tuple[RunSettings, Schedule | None,
     """A run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
     if source.config is None:
         return load_settings(None, source.cluster, source.secrets, GIVE), None, False
-    document = load_document(source.config, source.cluster)
-    settings = settings_from_document(document, secrets_beside(source.config, source.secrets))
+    with open_document(source.config, source.cluster) as document:
+        settings = settings_from_document(document, secrets_beside(source.config, source.secrets))
     return settings, document.schedule, document.spec.backup is not None and document.spec.backup.suspend

@@ -88,12 +88,12 @@ def _policy_request(
     config: Path | None, cluster: str | None, secrets: Path | None, purpose: Purpose
 ) -> PolicyRequest:
     """The request from the document, even an incomplete one, or else from the environment."""
-    from bao_backup.cli.selection.cluster import load_document, load_settings
+    from bao_backup.cli.selection.cluster import load_settings, open_document
     from bao_backup.core.policies.from_document import request_of_document, request_of_run
 
     if config is not None:
-        document = load_document(config, cluster)
-        return request_of_document(document, purpose, _accounts(document.metadata.name))
+        with open_document(config, cluster) as document:
+            return request_of_document(document, purpose, _accounts(document.metadata.name))
     settings = load_settings(config, cluster, secrets)
     return request_of_run(settings, purpose, _accounts(settings.name))
 

@@ -6,7 +6,7 @@ import dataclasses
 import functools
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -194,8 +194,11 @@ def load_settings_of_all(config: Path, secrets: Path | None) -> list[RunSettings
     """Load the settings of every cluster in a configuration. There is at least one."""
     from bao_backup.core.resolve.local import settings_from_document
 
-    folder = secrets_beside(config, secrets)
-    return [settings_from_document(_parsed(named), folder) for named in _clusters_in(config).values()]
+    folder, settings = secrets_beside(config, secrets), []
+    for named in _clusters_in(config).values():
+        with _parsed(named) as document:
+            settings.append(settings_from_document(document, folder))
+    return settings
 
 
 def _from_documents(
@@ -204,13 +207,16 @@ def _from_documents(
     from bao_backup.core.resolve.local import settings_from_document
     from bao_backup.core.run.tasks import document_for
 
-    document = document_for(task, load_document(config, cluster))
-    settings = settings_from_document(document, secrets_beside(config, secrets))
+    with open_document(config, cluster) as document:
+        settings = settings_from_document(document_for(task, document), secrets_beside(config, secrets))
     return replace(settings, trigger=Trigger.MANUAL)  # only manual runs have --config
 
 
-def load_document(config: Path, cluster: str | None) -> OpenBaoCluster:
-    """Read the selected cluster's document. It may lack fields that a run needs."""
+def open_document(config: Path, cluster: str | None) -> AbstractContextManager[OpenBaoCluster]:
+    """Read the selected cluster's document. It may lack fields that a run needs.
+
+    A DocumentError inside the `with` block gets the file and the line of each problem, too.
+    """
     named = _clusters_in(config)
     return _parsed(named[_choose(cluster, list(named), config)])
 
@@ -234,7 +240,8 @@ def _clusters_in(config: Path) -> dict[str, list[Document]]:
     return named
 
 
-def _parsed(documents: list[Document]) -> OpenBaoCluster:
+@contextmanager
+def _parsed(documents: list[Document]) -> Iterator[OpenBaoCluster]:
     """Parse the document. Raises ConfigurationError if several documents have this name."""
     from bao_backup.core.documents.cluster import parse_cluster
 
@@ -245,7 +252,7 @@ def _parsed(documents: list[Document]) -> OpenBaoCluster:
         raise ConfigurationError(doing, why, hint="keep one")
     document = documents[0]
     try:
-        return parse_cluster(document.content, strict=True)
+        yield parse_cluster(document.content, strict=True)
     except DocumentError as error:
         raise DocumentError(error.doing, document.with_places(error.problems)) from None
 

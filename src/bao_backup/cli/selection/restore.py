@@ -9,7 +9,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from bao_backup.cli.selection.cluster import ClusterSelection, load_document, secrets_beside
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
 from bao_backup.cli.selection.server import ServerOptions, client_certificate, select_server
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
@@ -148,8 +148,9 @@ def _backup_choice(choice: RestoreChoice, prefix: str) -> BackupChoice:
 
 def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> RestoreSettings:
     """Use the document's servers, login and target, unless options replace them."""
-    document = _changed(load_document(config, source.cluster), choice)
-    run = settings_from_document(document, secrets_beside(config, source.secrets))
+    with open_document(config, source.cluster) as written:
+        document = _changed(written, choice)
+        run = settings_from_document(document, secrets_beside(config, source.secrets))
     own = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
     place = own
     if source.target is not None:
