@@ -23,6 +23,12 @@ STANDARD_INPUT = Path("-")
 _MERGE = "tag:yaml.org,2002:merge"
 #: Values in one YAML document, each counted as often as aliases repeat it.
 MOST_VALUES = 100_000
+#: For the head of each file of documents that this program writes.
+SCHEMA_COMMENT = """\
+# docs/fields.md explains every field. Editors complete them after
+# `bao-backup schema > bao-backup.schema.json`:
+# yaml-language-server: $schema=bao-backup.schema.json
+"""
 
 
 class Document(NamedTuple):

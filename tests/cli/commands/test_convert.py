@@ -29,6 +29,7 @@ def test_a_converted_configuration_backs_up(
     assert (answer.code, answer.out) == (0, f"{NEW}\n")
     assert "snapshots.namePrefix: not carried over: " in answer.err
     assert server.cluster.root_token not in (world.folder / NEW).read_text() + answer.err
+    assert "# yaml-language-server: $schema=" in (world.folder / NEW).read_text()
     token = world.folder / "secrets" / "vault-login" / "token"
     assert token.stat().st_mode & 0o777 == 0o600
     for name in ("check", "backup", "list"):

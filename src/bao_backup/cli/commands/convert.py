@@ -11,7 +11,7 @@ from typing import Any
 import click
 import yaml
 
-from bao_backup.adapters.documents import read_documents
+from bao_backup.adapters.documents import SCHEMA_COMMENT, read_documents
 from bao_backup.adapters.new_file import check_new_file, new_file
 from bao_backup.adapters.system import read_secret_file
 from bao_backup.cli.selection.cluster import verbose_option
@@ -33,10 +33,7 @@ Secrets go into files below `secrets`, which only you can read. On Kubernetes,
 create each Secret from its folder: kubectl create secret generic NAME
 --from-file secrets/NAME.
 """
-_HEAD = """\
-# Made by `bao-backup convert` from {old}.
-# `bao-backup check` tries everything. docs/fields.md explains every field.
-"""
+_HEAD = "# Made by `bao-backup convert` from {old}. `bao-backup check` tries everything.\n" + SCHEMA_COMMENT
 
 
 @click.command("convert", epilog=EPILOG)

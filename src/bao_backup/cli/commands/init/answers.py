@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import yaml
 
+from bao_backup.adapters.documents import SCHEMA_COMMENT
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
@@ -24,12 +25,7 @@ from bao_backup.wiring import connect
 NAME = "openbao"
 #: How many of the next scheduled backups are shown.
 SLOTS = 3
-_HEAD = """\
-# What bao-backup backs up, to where, and when. Made by `bao-backup init`.
-# Every field: docs/examples/clusters.yaml. Editors complete them with
-# `bao-backup schema > bao-backup.schema.json`:
-# yaml-language-server: $schema=bao-backup.schema.json
-"""
+_HEAD = "# What bao-backup backs up, to where, and when. Made by `bao-backup init`.\n" + SCHEMA_COMMENT
 #: The comment above each field of the document, by the beginning of its line.
 _COMMENTS = {
     "  connection": "The servers. Name every node: a run finds the leader among them.",
