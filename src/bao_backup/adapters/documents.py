@@ -61,7 +61,8 @@ def document_files(path: Path) -> list[Path]:
     except OSError as error:
         raise ConfigurationError(f"read the folder {path}", error.strerror or "unreadable") from error
     if not path.is_file():
-        raise ConfigurationError(f"read {path}", "there is no such file or folder")
+        hint = "correct --config, or write a first document: bao-backup init"
+        raise ConfigurationError(f"read {path}", "there is no such file or folder", hint=hint)
     return [path]
 
 

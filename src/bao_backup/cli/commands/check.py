@@ -115,6 +115,8 @@ def check_command(
         counts = Counter(line.state for line in report.lines)
         named = {LineState.NOT_PERMITTED: "not permitted"}
         print_message(", ".join(f"{counts[state]} {named.get(state, state.lower())}" for state in LineState))
+        for line in report.failed[:1]:
+            print_message(f"next, for {line.name}: {line.remedy}")
     if result is not None:
         leave_result(result, result_of(report, started=started, finished=SystemClock().now()))
     return report.exit_code

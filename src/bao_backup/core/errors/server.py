@@ -19,7 +19,7 @@ class UnknownTokenError(LoginError):
     reason = "TokenUnknown"
     default_hint = (
         "use another token: this one has expired, was revoked, has no uses left, is mistyped, or is not "
-        "allowed from this address"
+        "allowed from this address; in your shell, run bao login"
     )
 
 
@@ -45,14 +45,17 @@ class ServerAddressError(LeaderError):
     """An address is wrong: unknown name, wrong protocol, or only standbys."""
 
     reason = "WrongAddress"
-    default_hint = "correct spec.connection.addresses"
+    default_hint = "correct spec.connection.addresses; without a document BAO_ADDR, --address or --to"
 
 
 class ServerUntrustedError(LeaderError):
     """The server's certificate does not verify against the configured CA and name."""
 
     reason = "ServerUntrusted"
-    default_hint = "check spec.connection: caFile or caSecretRef, and serverName"
+    default_hint = (
+        "check spec.connection: caFile or caSecretRef, and serverName; "
+        "without a document BAO_CACERT or --ca-file, and --server-name"
+    )
     transient = False
 
 

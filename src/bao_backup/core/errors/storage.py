@@ -14,7 +14,7 @@ class StorageError(BaoBackupError):
 
     exit_code = 5
     reason = "StorageFailed"
-    default_hint = "check spec.backup.target and the store's own log"
+    default_hint = "check spec.backup.target or --target, and the store's own log"
 
 
 class StorageDeniedError(StorageError):
@@ -58,7 +58,7 @@ class StorageRegionError(StorageError):
     """The bucket is in another region, or at another endpoint."""
 
     reason = "StorageWrongRegion"
-    default_hint = "correct spec.backup.target: region and endpoint"
+    default_hint = "correct spec.backup.target: region and endpoint; or the same in the URL of --target"
 
 
 class BucketNotFoundError(StorageError):

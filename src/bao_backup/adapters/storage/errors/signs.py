@@ -43,7 +43,8 @@ NO_OBJECT = SignMeaning(storage_errors.ObjectNotFoundError, "there is no such ob
 NO_ADDRESS = SignMeaning(
     storage_errors.StorageRegionError,
     "no bucket answers at this address",
-    "correct spec.backup.target: endpoint, region and bucket; is it the address of the store's own API?",
+    "correct spec.backup.target or --target: endpoint, region and bucket; "
+    "is it the address of the store's own API?",
 )
 EXISTS = SignMeaning(storage_errors.ObjectExistsError, "there is one already")
 CHANGED = SignMeaning(storage_errors.ObjectChangedError, "the object was replaced")
