@@ -84,6 +84,8 @@ class Server:
     ca_file: Path | None = None
     #: The name in the certificates. "": the host of the address.
     server_name: str = ""
+    #: The files with a client certificate and its key, in PEM, for servers that demand one.
+    client_certificate: tuple[Path, Path] | None = None
 
 
 class Catalogue:
@@ -286,11 +288,14 @@ def _settings_of(server: Server) -> ServerAccess:
     auth = Auth(
         method=AuthMethod.TOKEN, file="" if server.token_file is None else str(server.token_file.absolute())
     )
+    certificate, key = [str(file.absolute()) for file in server.client_certificate or ()] or ["", ""]
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=server.addresses,
             ca_file="" if server.ca_file is None else str(server.ca_file.absolute()),
             server_name=server.server_name,
+            client_cert_file=certificate,
+            client_key_file=key,
         ),
         auth=auth,
         token_variable="BAO_TOKEN" if server.token_file is None else "",

@@ -15,6 +15,7 @@ from tests.harness.openbao.cluster import SERVER_NAME, RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, enable_approle
 from tests.harness.proxies.tcp_proxy import TcpProxy
 
+from bao_backup.api import Server, open_catalogue
 from bao_backup.core.errors.server import ServerUntrustedError, SnapshotDeniedError
 
 pytestmark = pytest.mark.servers
@@ -131,3 +132,14 @@ def test_init_tries_the_rights_of_a_login(shell: Shell, cluster: RaftCluster, al
     assert ("it needs the policy" in shell.run("init --target $T --login approle").stderr) != allowed
     assert set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"]) <= set(tokens)
     shell.run("backup --config clusters.yaml", 0 if allowed else SnapshotDeniedError.exit_code)
+
+
+def test_a_program_reaches_the_same_server(shell: Shell, cluster: RaftCluster) -> None:
+    """The API takes as arguments what commands take from the shell, and they verify its backup."""
+    given = shell.variables
+    certificate = Path(given["BAO_CLIENT_CERT"]), Path(given["BAO_CLIENT_KEY"])
+    server = Server(
+        (given["VAULT_ADDR"],), shell.folder / ".vault-token", cluster.ca_file, SERVER_NAME, certificate
+    )
+    made = open_catalogue(f"file://{shell.folder}/backups", "default/openbao").back_up(server)
+    shell.run(f"verify --target $T {made.key}")
