@@ -35,14 +35,20 @@ jobs:
       - run: make chart SOURCE="$SOURCE"
       - name: Debian package
         run: make deb
-      - name: Image
-        run: make image IMAGE="$REPOSITORY:$VERSION" SOURCE="$SOURCE"
+      - name: Images
+        env:
+          PLATFORMS: linux/amd64,linux/arm64
+        run: |
+          make image IMAGE="$REPOSITORY:$VERSION" SOURCE="$SOURCE"
+          make image IMAGE="$REPOSITORY:$VERSION-slim" SOURCE="$SOURCE" LOCK=executor.lock
       - name: Publish the image and the chart
         env:
           TOKEN: ${{ github.token }}
         run: |
           podman login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<< "$TOKEN"
-          podman push --digestfile dist/image-digest.txt "$REPOSITORY:$VERSION"
+          for tag in "$VERSION" "$VERSION-slim"; do
+            podman manifest push --all --digestfile "dist/image${tag#"$VERSION"}-digest.txt" "$REPOSITORY:$tag" "docker://$REPOSITORY:$tag"
+          done
           helm registry login --username "$GITHUB_ACTOR" --password-stdin "$REGISTRY" <<< "$TOKEN"
           helm push "dist/bao-backup-$VERSION.tgz" "oci://$REPOSITORY/chart"
       # Also signs the digest of the image: whoever verifies it knows the image.

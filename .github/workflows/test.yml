@@ -31,3 +31,19 @@ jobs:
           key: servers-${{ runner.arch }}-${{ hashFiles('tests/harness/modules/**', 'tests/harness/packages/**', 'requirements/openbao-*.lock') }}
           restore-keys: servers-${{ runner.arch }}-
       - run: .ci/run
+
+  other-pythons:
+    name: make check on Python ${{ matrix.python }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      matrix:
+        python: ["3.11", "3.13", "3.14"] # the image has 3.13
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make check
