@@ -147,11 +147,13 @@ def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:
 
 @pytest.mark.parametrize("columns", [40, 80, 300])
 def test_nothing_is_cut_however_narrow_the_terminal(world: World, columns: int) -> None:
-    """Keys stay whole, and can be copied; only columns that repeat a key's parts are left out."""
+    """A key can be copied into a command: whole where it fits, and else as its short id."""
     key = world.add(0)
     code, shown = on_terminal(columns, "list", "--config", str(world.config))
     assert code == 0
-    assert key in shown
+    copied = shown.splitlines()[1].split()[-1]
+    assert copied == (key if columns > len(key) else key.removesuffix(".snap")[-8:])
+    assert key in finish(start("show", "--config", str(world.config), copied)).out
     assert "STATE" in shown
     assert "…" not in shown
 

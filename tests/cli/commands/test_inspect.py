@@ -76,7 +76,10 @@ def test_no_file(command: Command, what: str, why: str) -> None:
     """Without a configuration it can only be a file."""
     answer = command("inspect", what, config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert f"inspect {what}: {why}; give an existing file, or a key with the --config" in answer.complaint
+    assert (
+        f"find the snapshot {what}: {why}; give an existing file, or a key with the --config"
+        in answer.complaint
+    )
 
 
 @pytest.mark.parametrize("output", ["table", "json"])

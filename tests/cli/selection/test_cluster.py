@@ -158,7 +158,7 @@ def test_a_secret_that_is_not_there(command: Command, world: World) -> None:
     assert "accessKeyId" in answer.complaint
 
 
-@pytest.mark.parametrize("line", ["backup", "check", "list --all-clusters", "restore --latest"])
+@pytest.mark.parametrize("line", ["backup", "check", "list --all-clusters", "restore --latest --yes"])
 def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -> None:
     """That of the part which should contain it."""
     document = world.document()
