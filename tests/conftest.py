@@ -1,7 +1,9 @@
 """What all tests share: the fixtures of real servers, and settings that make all machines alike."""
 
 import os
+import sys
 
+import pytest
 from hypothesis import HealthCheck, settings
 
 pytest_plugins = [
@@ -25,3 +27,16 @@ for _name in list(os.environ):
 # The time to make or to run an example depends on the machine, so it fails no property.
 settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Do not fail a test for a socket that Python itself leaves to the garbage collector.
+
+    These versions do that if the peer resets a connection just before `wrap_socket` (CPython's gh-113280).
+    Such a socket has no remote address. Every other unclosed socket is still an error.
+    """
+    version = tuple(sys.version_info[:3])
+    if version < (3, 11, 8) or (3, 12) <= version < (3, 12, 2):
+        config.addinivalue_line(
+            "filterwarnings", "ignore:unclosed <ssl.SSLSocket (?!.*raddr):ResourceWarning"
+        )
