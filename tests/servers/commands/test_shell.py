@@ -92,7 +92,9 @@ def test_the_namespace_of_a_secret(shell: Shell, cluster: RaftCluster) -> None:
     assert shell.run(f"secrets get {secret} --field of").stdout.strip() == "team"
     assert shell.run(f"secrets get {secret} --field of --namespace /").stdout.strip() == "root"
     cluster.ask("DELETE", "team/secret/app")
-    assert "the namespace team/" in shell.run(f"secrets restore {secret} --yes").stderr
+    restored = shell.run(f"secrets restore {secret} --yes")
+    assert "your shell selects the namespace team/" in restored.stderr
+    assert restored.stdout == "team/secret/app is restored\n"
     assert cluster.ask("GET", "team/secret/app")["data"] == {"of": "team"}
 
 
@@ -114,10 +116,11 @@ def test_init(shell: Shell) -> None:
     """The document works without the shell. With it, no secret goes to the shell's server unasked."""
     assert "the token does not expire" in shell.run("init --target $T").stderr
     Shell(shell.folder, {}).run("backup --config clusters.yaml")
+    shell.variables["BAO_NAMESPACE"] = "team"
     refused = shell.run(
         "secrets restore --config clusters.yaml latest secret/app --unseal-keys keys --yes", 1
     )
-    assert "give --to URL" in refused.stderr
+    assert "give --to URL and --token-file FILE and --namespace PATH" in refused.stderr
 
 
 @pytest.mark.parametrize("allowed", [True, False])

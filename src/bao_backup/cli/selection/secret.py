@@ -3,17 +3,26 @@
 from __future__ import annotations
 
 import click
+from click.core import ParameterSource
 
 from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.secrets import find_mount, read_mounts
+from bao_backup.terminal.output import print_message
 
 
-def _namespace_path(_context: click.Context, _parameter: click.Parameter, given: str) -> str:
+def _namespace_path(context: click.Context, _parameter: click.Parameter, given: str) -> str:
     """The namespace's path in the form of a snapshot: with a slash at its end; empty for the root."""
     path = given.strip("/")
-    return f"{path}/" if path not in ("", "root") else ""
+    if path in ("", "root"):
+        return ""
+    if (
+        context.get_parameter_source("namespace") is ParameterSource.ENVIRONMENT
+        and not context.resilient_parsing
+    ):
+        print_message(f"your shell selects the namespace {path}/; --namespace / selects the root")
+    return f"{path}/"
 
 
 namespace_option = click.option(

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from bao_backup.cli.selection.secret import find_engine, namespace_option
 from bao_backup.cli.selection.server import ServerOptions, require_connection, select_login, server_options
@@ -24,7 +25,8 @@ Examples:
   bao-backup secrets restore --config clusters.yaml latest secret/app/db \\
     --unseal-keys keys.txt --version 3 --to https://bao.example:8200 \\
     --token-file token.txt --yes
-With a document, --to is required. The token must read and write the secret.
+The token must be allowed to read and write the secret. With a document,
+--to and --token-file are required: your shell may be for another cluster.
 """
 
 
@@ -55,9 +57,8 @@ def restore_command(
     """
     from bao_backup.adapters.openbao.secrets import HttpSecrets
 
-    if opening.backups.config is not None and not server.addresses:
-        why = "BAO_ADDR does not count with a document, since it may name another cluster"
-        raise ConfigurationError("find the server", why, hint="give --to URL")
+    if opening.backups.config is not None:
+        _refuse_shell(server, namespace)
     engines = HttpSecrets(
         select_login(require_connection(server, os.environ), server, os.environ, Path.home())
     )
@@ -66,12 +67,26 @@ def restore_command(
         secret = read_secret(opened.source, opened.unsealed.keyrings, mount, name, version or 0)
     engine = engines.find_engine(mount, name)
     there = engines.find_version(engine, name)
-    print_message(f"the leader is {engines.address}" + (f", the namespace {namespace}" if namespace else ""))
+    print_message(f"the leader is {engines.address}")
+    path = namespace + path
     _show(path, secret, there, versioned=engine.version == 2)
     with stopped_by_signals() as stop:
         _confirm(path, stop, yes=yes)
     engines.write(engine, name, secret.data, there)
     write_out(f"{path} is restored")
+
+
+def _refuse_shell(server: ServerOptions, namespace: str) -> None:
+    """Raise ConfigurationError unless options say where the secret goes: the shell may be wrong."""
+    by_variable = click.get_current_context().get_parameter_source("namespace") is ParameterSource.ENVIRONMENT
+    given = {
+        "--to URL": server.addresses,
+        "--token-file FILE": server.token_file,
+        "--namespace PATH": not (namespace and by_variable),
+    }
+    if missing := [option for option, value in given.items() if not value]:
+        why = "with a document, the server, login and namespace of the shell do not count"
+        raise ConfigurationError("find the server", why, hint=f"give {' and '.join(missing)}")
 
 
 def _show(path: str, secret: Secret, there: int, *, versioned: bool) -> None:
