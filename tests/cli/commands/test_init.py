@@ -257,13 +257,14 @@ def test_a_person_chooses_login_and_retention(
     """A refused login is asked for again. Only the one that works is stored, and none is shown."""
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     environment = plain_environment(PATH=path, BAO_ADDR=server.address, BAO_TOKEN="s.expired")
+    (world.folder / "new" / "secrets" / "openbao-approle").mkdir(parents=True)  # empty, so it asks
     role_id, secret_id = next(iter(server.cluster.logins.app_roles.items()))
     answers = [
-        ("Login (", "token"),
-        *(("Login (", "token"), ("Token for backups", "s.MISTYPED")),
-        ("Login (", "oidc"),
-        *(("Login (", "userpass"), ("Login: username", "me"), ("Login: password", "MISTYPED")),
-        *(("Login (", "approle"), ("Login: role_id", role_id), ("Login: secret_id", secret_id)),
+        ("Login method", "token"),
+        *(("Login method", "token"), ("Token for backups", "s.MISTYPED")),
+        ("Login method", "s.PASTED"),
+        *(("Login method", "userpass"), ("Login: username", "me"), ("Login: password", "MISTYPED")),
+        *(("Login method", "approle"), ("Login: role_id", role_id), ("Login: secret_id", secret_id)),
         *LAST_ANSWERS,
     ]
     with Terminal(world.folder, environment) as terminal:
@@ -271,6 +272,7 @@ def test_a_person_chooses_login_and_retention(
     assert pasted.failed == "", pasted.printed
     assert "MISTYPED" not in pasted.printed
     assert secret_id not in pasted.printed
+    assert "[s.PASTED]" not in pasted.printed
     assert os.listdir(world.folder / "new" / "secrets") == ["openbao-approle"]
     backup = yaml.safe_load((world.folder / "new" / FILE).read_text())["spec"]["backup"]
     assert backup["retention"] == {"keepDaily": 3, "keepMonthly": 12}

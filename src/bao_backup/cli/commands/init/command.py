@@ -97,8 +97,10 @@ def init_command(
     secrets, files = file.parent / "secrets", NewFiles()
     connection = _ask_server(ask, server)
     logins = LoginQuestion(ask, connection, server, secrets)
-    question = f"Login ({', '.join(METHODS)})"
-    method = AuthMethod(ask.until_tried(question, login, "--login", logins.attempt, offer=True))
+    question = f"Login method ({', '.join(METHODS)})"
+    method = AuthMethod(
+        ask.until_tried(question, login, "--login", logins.attempt, offer=True, may_be_secret=True)
+    )
     auth = Auth(method=method, secret_ref=SecretName(name=secret_of(method)))
     files.add_secret(secrets / auth.secret, logins.credentials)
     store = _ask_target(ask, target, files, secrets)

@@ -16,7 +16,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
-from bao_backup.core.restore.preconditions import SNAPSHOT_PATH
+from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import connect
@@ -59,9 +59,10 @@ class LoginQuestion:
         self.credentials = {}
         if method is AuthMethod.TOKEN:
             self.credentials = {"token": self._find_token()}
-        elif self._ask.interactive and not folder.exists():
+        elif self._ask.interactive and not (folder / METHODS[name][0]).exists():
             self.credentials = {key: self._ask.secret(f"Login: {key}") for key in METHODS[name]}
         else:
+            print_message(f"reading the login from {folder}; on a terminal, init asks if that is empty")
             return self._log_in(method, folder)
         # Logins read files, and nothing is written beside the document until every answer works.
         with tempfile.TemporaryDirectory() as private:
@@ -90,9 +91,8 @@ class LoginQuestion:
         leader = bao.find_leader()
         bao.login(leader)
         try:
-            rights = bao.capabilities(
-                leader, [SNAPSHOT_PATH]
-            )  # raises for a token that the server does not know
+            # Raises for a token that the server does not know.
+            rights = bao.capabilities(leader, [SNAPSHOT_PATH])
             facts = bao.login_facts(leader) if method is AuthMethod.TOKEN else None
         finally:
             try:
@@ -100,6 +100,13 @@ class LoginQuestion:
             except LoginError as error:
                 print_message(f"warning: {error.message}")
         line = judge_token(facts) if facts and facts.known else judge_login(method, leader.address)
-        lacks = rights is None or not rights[SNAPSHOT_PATH] & {"read", "root"}
-        notes = (line.words, line.remedy, "it needs the policy that is printed at the end" if lacks else "")
-        return "login: " + "; ".join(filter(None, notes))
+        return "login: " + "; ".join(filter(None, (line.words, line.remedy, _advise(rights))))
+
+
+def _advise(rights: Capabilities) -> str:
+    """What the login still needs for a backup. Empty if it may read snapshots."""
+    if rights is None:
+        return "its rights cannot be read: bao-backup check shows whether it can back up"
+    if rights[SNAPSHOT_PATH] & {"read", "root"}:
+        return ""
+    return "it needs the policy that is printed at the end, and must be of the root namespace"

@@ -55,8 +55,12 @@ class Questions:
         attempt: Callable[[str], str],
         *,
         offer: bool = False,
+        may_be_secret: bool = False,
     ) -> str:
-        """Repeat the question until `attempt` accepts the answer. `offer`: `given` is only the default."""
+        """Repeat the question until `attempt` accepts the answer. `offer`: `given` is only the default.
+
+        A failed answer is the next default, unless it `may_be_secret`.
+        """
         proposal = given if offer and self.interactive else None
         while True:
             text = self.answer(question, None if proposal else given, option, default=proposal)
@@ -66,6 +70,6 @@ class Questions:
                 if not self.interactive:
                     raise
                 print_message(f"{error.reason}: {error.message}")
-                given, proposal = None, text
+                given, proposal = None, proposal if may_be_secret else text
             else:
                 return text
