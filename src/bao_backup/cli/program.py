@@ -14,7 +14,7 @@ from bao_backup import __version__
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.manager import load
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.signals import answering_interrupts
 from bao_backup.terminal.output import discard_output, print_error
@@ -187,6 +187,9 @@ def _dispatch(arguments: list[str], invocation: Invocation) -> int:
             code = program.invoke(context)
     except click.exceptions.Exit as end:
         code = end.exit_code
+    except click.Abort:
+        why = "ended by Ctrl-C, or by the end of the input"
+        raise InterruptedRunError("ask a question", why, hint="run the command again") from None
     return code if isinstance(code, int) else 0
 
 

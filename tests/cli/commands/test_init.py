@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pty
 import re
+import signal
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -277,3 +278,21 @@ def test_a_person_chooses_login_and_retention(
     backup = yaml.safe_load((world.folder / "new" / FILE).read_text())["spec"]["backup"]
     assert backup["retention"] == {"keepDaily": 3, "keepMonthly": 12}
     assert command("backup", config=Path("new", FILE)).code == 0
+
+
+@pytest.mark.parametrize("key", ["Ctrl-C", "Ctrl-D"])
+def test_a_person_gives_up(world: World, key: str) -> None:
+    """That is an interruption, and no defect of the program."""
+    ours, theirs = pty.openpty()
+    with open(ours, "r+b", buffering=0) as terminal:
+        process = start("init", "--file", FILE, stdin=theirs, stdout=theirs, stderr=theirs)
+        os.close(theirs)
+        shown = b""
+        while b"Address of the server: " not in shown:
+            shown += terminal.read(4096)
+        if key == "Ctrl-C":
+            process.send_signal(signal.SIGINT)
+        else:
+            terminal.write(b"\x04")
+        assert process.wait(60) == 7
+    assert not (world.folder / FILE).exists()
