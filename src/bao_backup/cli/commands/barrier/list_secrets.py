@@ -37,7 +37,10 @@ def list_command(
     namespace: str,
     raw: bool,
 ) -> None:
-    """List the secrets below PATH. Without PATH, list the engines of all namespaces. Prints no value."""
+    """List the secrets below PATH. Prints no value.
+
+    Without PATH, list the engines: of the selected namespace, or else of all.
+    """
     with opening.open(what) as opened:
         snapshot, keyrings = opened.source, opened.unsealed.keyrings
         if not path:
