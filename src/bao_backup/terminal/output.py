@@ -45,8 +45,9 @@ def write_out(text: str) -> None:
 
     Raises BrokenPipeError if the reader has closed the pipe, InternalError if writing fails.
     """
+    plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     try:
-        click.echo(text, color=False if os.environ.get("NO_COLOR") else None)
+        click.echo(text, color=False if plain else None)
     except BrokenPipeError:
         raise
     except OSError as error:
