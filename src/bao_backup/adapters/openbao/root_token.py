@@ -72,7 +72,7 @@ class RootTokenMaker:
             share = b64encode(ask_share(number, required if isinstance(required, int) else 1)).decode()
             found = self._call("POST", "update", {"nonce": nonce, "key": share}, share)
             if found.get("complete") is True:
-                return _decode(str(found.get("encoded_token", "")), one_time_pad)
+                return self._decode(str(found.get("encoded_token", "")), one_time_pad)
         raise LoginError(self._doing, "the server requires more keys than announced", hint="look at its log")
 
     def _call(
@@ -94,8 +94,13 @@ class RootTokenMaker:
         hint = "give the keys that open the server now (with an automatic seal the recovery keys), each once"
         return LoginError(self._doing, why, hint=hint)
 
-
-def _decode(encoded: str, one_time_pad: str) -> str:
-    """The token: XOR of what the server sent and the one-time pad of this attempt."""
-    raw = b64decode(encoded + "=" * (-len(encoded) % 4))
-    return bytes(left ^ right for left, right in zip(raw, one_time_pad.encode(), strict=True)).decode()
+    def _decode(self, encoded: str, one_time_pad: str) -> str:
+        """The token: XOR of what the server sent and the one-time pad of this attempt."""
+        # The error is not chained: it would hold a part of the token.
+        with suppress(ValueError):
+            pairs = zip(b64decode(encoded + "=" * (-len(encoded) % 4)), one_time_pad.encode(), strict=True)
+            token = bytes(left ^ right for left, right in pairs).decode("ascii")
+            if token and token.isprintable():
+                return token
+        hint = "run this again with the server's own address, without a proxy in between"
+        raise LoginError(self._doing, "its answer has no token that fits this attempt", hint=hint)

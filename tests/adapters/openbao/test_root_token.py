@@ -1,0 +1,60 @@
+"""A root token from unseal keys, where the server's last answer is not what it should be."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64encode
+from pathlib import Path
+
+import pytest
+from tests.adapters.openbao.clients import settings_for
+from tests.adapters.scripted import ScriptedServer, reply
+
+from bao_backup.adapters.openbao.root_token import RootTokenMaker
+from bao_backup.core.errors.server import LoginError
+from bao_backup.core.server.nodes import Leader
+
+PAD = "0123456"
+
+
+def encoded(token: bytes) -> str:
+    """The token as a server sends it."""
+    return b64encode(bytes(a ^ b for a, b in zip(token, PAD.encode(), strict=False))).decode().rstrip("=")
+
+
+def make(folder: Path, pad: str, answer: str) -> str:
+    """The token from a server that begins with this one-time pad, and ends with this answer."""
+    bodies = {
+        "attempt": {"nonce": "n", "otp": pad, "required": 1},
+        "update": {"complete": True, "encoded_token": answer},
+    }
+    scripts = {
+        f"/v1/sys/generate-root/{path}": reply(200, json.dumps(body).encode())
+        for path, body in bodies.items()
+    }
+    with ScriptedServer(scripts) as server:
+        maker = RootTokenMaker(Leader(address=server.url), settings_for(server.url, folder=folder))
+        return maker.make(lambda _number, _required: b"share")
+
+
+def test_the_pad_opens_the_token(tmp_path: Path) -> None:
+    """Servers leave out the padding of Base64."""
+    assert make(tmp_path, PAD, encoded(b"s.token")) == "s.token"
+
+
+@pytest.mark.parametrize(
+    ("pad", "answer"),
+    [
+        ("", ""),
+        (PAD, "A"),
+        (PAD, encoded(b"s.tok")),
+        (PAD, encoded(b"s.\xffoken")),
+        (PAD, encoded(b"s.\x1b[2Jn")),
+    ],
+    ids=["nothing", "no Base64", "too short", "no text", "control characters"],
+)
+def test_an_answer_without_a_token_is_refused(tmp_path: Path, pad: str, answer: str) -> None:
+    """No empty or broken token is returned, and the error holds no part of the answer."""
+    with pytest.raises(LoginError, match="no token that fits") as caught:
+        make(tmp_path, pad, answer)
+    assert caught.value.__context__ is None
