@@ -8,10 +8,11 @@ import subprocess
 import sys
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 from tests.cli.world import plain_environment
 from tests.harness.process import wait_until
+from tests.harness.running import Running
 
 from bao_backup.core.restore.settings import RestoreSettings, to_environment
 from bao_backup.core.run.outcome import Result
@@ -21,7 +22,7 @@ PROGRAM = Path(__file__).with_name("restore_program.py")
 QUICK = {"pause": 0.02, "leader_wait": 20.0, "settle_wait": 20.0}
 
 
-class RestoreProcess:
+class RestoreProcess(Running):
     """A running restore; `what` is KILL, TERM or HOLD."""
 
     def __init__(
@@ -45,10 +46,8 @@ class RestoreProcess:
                 stderr=log,
             )
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
+    def stop(self) -> None:
+        """Kill it, if it still runs."""
         self._process.kill()
         self._process.wait()
 

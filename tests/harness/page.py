@@ -13,10 +13,9 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from types import TracebackType
-from typing import Self
 
 from tests.harness.errors import HarnessError
+from tests.harness.running import Running
 
 #: Commands to paste; what they print is in a block of `text` right behind them.
 COMMANDS = ("sh", "console", "bash", "shell")
@@ -108,7 +107,7 @@ class Pasted:
     failed: str
 
 
-class Terminal:
+class Terminal(Running):
     """One bash on its own terminal, controlled like by a person. Everything that it starts ends with it."""
 
     def __init__(self, folder: Path, variables: Mapping[str, str]) -> None:
@@ -161,18 +160,10 @@ class Terminal:
         time.sleep(0.2)  # a program that hides what is typed needs an instant after its question
         os.write(self._master, f"{line}\n".encode())
 
-    def close(self) -> None:
+    def stop(self) -> None:
         """End it with all that it started."""
         if self._process.poll() is None:
             os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
         for descriptor in (self._master, self._orders, self._answers):
             os.close(descriptor)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()

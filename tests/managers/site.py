@@ -12,10 +12,11 @@ from contextlib import closing
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 from msgspec.structs import replace
 from tests.harness.process import wait_until
+from tests.harness.running import Running
 
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters
@@ -201,17 +202,15 @@ def _is_known(folder: RunFolder) -> bool:
     return not folder.is_claimed() or folder.claimed_by() is not None
 
 
-class ManagerProcess:
+class ManagerProcess(Running):
     """A manager, ended with its `with` block at the latest."""
 
     def __init__(self, process: subprocess.Popen[bytes], site: Site) -> None:
         self._process = process
         self._site = site
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
+    def stop(self) -> None:
+        """Kill it, if it still runs."""
         self.kill()
 
     @property

@@ -5,19 +5,18 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from pathlib import Path
-from types import TracebackType
-from typing import Self
 
 from tests.cluster.operator.program import Operator
 from tests.core.admission.lists import ALLOWED_VALUES
 from tests.deploy.rendering import Object, Values, render, the_only
 from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.running import Running
 
 RELEASE = "e2e-bao-backup"
 NAMESPACE = "e2e-manager"
 
 
-class Release:
+class Release(Running):
     """The rendered objects of the chart, installed inside the context."""
 
     def __init__(self, plane: ControlPlane, values: Values) -> None:
@@ -31,12 +30,12 @@ class Release:
         """The manager's ServiceAccount, as the user that it is."""
         return f"system:serviceaccount:{NAMESPACE}:{self.account}"
 
-    def apply(self) -> None:
+    def start(self) -> None:
         """Send all objects; raises HarnessError when one is refused, or warned of."""
         how = ("--server-side", "--warnings-as-errors", "-f", "-")
         self.plane.kubectl("apply", *how, stdin=_listed(self.objects))
 
-    def remove(self) -> None:
+    def stop(self) -> None:
         """Take all back."""
         how = ("--ignore-not-found", "--wait=true", "--timeout=60s", "-f", "-")
         self.plane.kubectl("delete", *how, stdin=_listed(self.objects))
@@ -53,15 +52,6 @@ class Release:
                 *options,
             ),
         )
-
-    def __enter__(self) -> Self:
-        self.apply()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.remove()
 
 
 def _listed(objects: Sequence[Object]) -> str:

@@ -128,7 +128,7 @@ def test_a_rollout_loses_nothing(node_site: NodeSite) -> None:
 
 def test_it_goes_without_a_trace_but_the_lease(node_site: NodeSite, installed: Release) -> None:
     """After the uninstallation, only documents, their status and the Lease are left."""
-    installed.remove()
+    installed.stop()
     node_site.until("the pods to end", lambda: not node_site.plane.objects("pods", NAMESPACE, SELECTOR))
     assert node_site.backup("bao")["successfulBackups"] == 1
     left = node_site.plane.kubectl(

@@ -9,20 +9,21 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self
+from typing import Any
 
 from tests.core.admission.lists import ALLOW_EVERYTHING
 from tests.harness import client
 from tests.harness.errors import HarnessError
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess, complete_lines, wait_until
+from tests.harness.running import Running
 
 IMAGE = "registry.example/bao-backup:test"
 #: What is in a log only where the program itself is wrong.
 DEFECTS = ("Traceback", '"InternalError"')
 
 
-class Operator:
+class Operator(Running):
     """One manager, which may be killed and started again. At its end, its log must not contain a defect."""
 
     def __init__(
@@ -129,10 +130,6 @@ class Operator:
         at = min((at for word in DEFECTS if (at := text.find(word)) >= 0), default=-1)
         if at >= 0:
             raise HarnessError(f"{self.name} has a defect: {text[max(0, at - 500) : at + 3000]}")
-
-    def __enter__(self) -> Self:
-        self.start()
-        return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

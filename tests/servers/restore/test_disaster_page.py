@@ -49,7 +49,7 @@ def world(tmp_path: Path, server_binary: Path, site: Site, in_bucket: BucketPlac
     second = Machine(tmp_path / "vault-1", server_binary, old, first=first)
     yield World(old, first, second, Person(site))
     for machine in (second, first):
-        machine.terminal.close()
+        machine.terminal.stop()
 
 
 @pytest.mark.servers

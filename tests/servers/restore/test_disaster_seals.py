@@ -47,7 +47,7 @@ def test_the_page_with_an_automatic_seal(
             bring_back(Person(site), machine, old, seal)
             unseal_namespace(machine, tenant)
         finally:
-            machine.terminal.close()
+            machine.terminal.stop()
 
 
 def bring_back(person: Person, machine: Machine, old: OldCluster, seal: str) -> None:
