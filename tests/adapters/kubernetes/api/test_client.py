@@ -86,16 +86,12 @@ BODIES: list[tuple[bytes | str | None, str | None]] = [
 
 
 @pytest.mark.parametrize(("code", "kind", "transient"), CODES)
-@pytest.mark.parametrize(("body", "said"), BODIES, ids=lambda value: str(value)[:30])
-def test_every_answer_has_its_error(
-    code: int, kind: type[KubernetesError], transient: bool, body: bytes | str | None, said: str | None
-) -> None:
-    """The code decides the type. The message contains the API server's text."""
-    error = translate(DOING, code, body)
-    assert type(error) is kind
-    assert error.transient is transient
-    assert error.exit_code == 1
-    assert error.message == f"{DOING}: {said or f'it answered {code}'}; {kind.default_hint}"
+def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], transient: bool) -> None:
+    """Whatever the body is. The message contains the API server's text."""
+    for body, said in BODIES:
+        error = translate(DOING, code, body)
+        assert (type(error), error.transient, error.exit_code) == (kind, transient, 1), body
+        assert error.message == f"{DOING}: {said or f'it answered {code}'}; {kind.default_hint}"
 
 
 def test_a_long_answer_is_cut() -> None:

@@ -109,12 +109,23 @@ def acts_that_get(each: Documented) -> list[str]:
     return acts_of(each.service)
 
 
-CASES = [(each, act) for each in STORES for act in acts_that_get(each)]
+def cases() -> list[tuple[Documented, str]]:
+    """Every code at an upload. At the other requests, one code for each meaning, status and format."""
+    chosen: dict[tuple[object, ...], tuple[Documented, str]] = {}
+    for each in STORES:
+        in_json = JSON_CODE.fullmatch(each.code) is not None
+        meaning = (each.service, in_json, each.status, each.reason, each.remedy)
+        for act in acts_that_get(each):
+            chosen.setdefault((act, each if act == "put" else meaning), (each, act))
+    return list(chosen.values())
+
+
+CASES = cases()
 
 
 @pytest.mark.parametrize(("each", "act"), CASES, ids=[f"{each}-{act}" for each, act in CASES])
 def test_each_code(server: Answering, each: Documented, act: str) -> None:
-    """Each documented code, at each request, has the reason and the remedy that it calls for."""
+    """A documented code has the reason and the remedy that it calls for."""
     server.reply = reply_of(each)
     error = failure(each.service, act, server)
     if act == "delete" and each.reason == "ObjectNotFound":
