@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
@@ -19,8 +20,12 @@ from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT,
 from tests.harness.process import wait_until
 from tests.servers.barrier.filled import Filled
 
+from bao_backup.adapters.drill import keeper
+from bao_backup.adapters.drill.server import NamespacedServer
 from bao_backup.cli.main import main
 from bao_backup.core.drill.canary import secret_digest
+from bao_backup.core.server.nodes import NodeState
+from bao_backup.wiring import open_drill_server
 
 pytestmark = pytest.mark.servers
 
@@ -50,6 +55,18 @@ def test_a_backup_answers(filled: Filled, capfd: pytest.CaptureFixture[str]) -> 
     assert result["canaries"] == [canary.partition("=")[0] for canary in canaries]
     assert result["recordsHeld"] >= result["records"] - 5
     assert not [key for key in (*filled.keys, filled.root_token) if key in shown.out + shown.err]
+
+
+def test_vault_is_drilled_without_autopilot() -> None:
+    """Its deadlock would fail the drill of a good backup."""
+    vault = program(VAULT)
+    server, setup = open_drill_server(vault.binary, vault.version)
+    assert isinstance(server, NamespacedServer)
+    with closing(server):
+        server.start()
+        setup.initialise()
+        wait_until("a leader", lambda: setup.state() is NodeState.ACTIVE, seconds=60)
+        assert "disabling autopilot" in (server.folder / keeper.LOG).read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize("filled", CASES[:1], indirect=True, ids=["killed"])

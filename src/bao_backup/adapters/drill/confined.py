@@ -19,6 +19,8 @@ _SIOCSIFFLAGS, _IFF_UP, _IFF_RUNNING = 0x8914, 0x1, 0x40
 _PR_SET_PDEATHSIG = 1
 #: Inside the folder.
 CONFIGURATION = "server.json"
+#: One node needs no autopilot, and with it Vault can hang in a restore (decision 11).
+_VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true"}
 
 
 def main(folder: str, program: str) -> None:
@@ -31,7 +33,7 @@ def main(folder: str, program: str) -> None:
     os.chroot(folder)
     os.chdir("/")
     try:
-        os.execve(server, [program, "server", f"-config=/{CONFIGURATION}"], {"HOME": "/"})  # noqa: S606
+        os.execve(server, [program, "server", f"-config=/{CONFIGURATION}"], _VARIABLES)  # noqa: S606
     except FileNotFoundError:
         sys.exit(f"{program} needs shared libraries: use a release that is one static file")
 
