@@ -84,7 +84,7 @@ class ServerProcess(Running):
         self.name = name
         self.command = [str(part) for part in command]
         self.log = log
-        self._variables = dict(variables or {})
+        self.variables = dict(variables or {})
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -111,7 +111,7 @@ class ServerProcess(Running):
         with self.log.open("ab") as log:
             return subprocess.Popen(
                 [*wrapper, *self.command],
-                env=os.environ | self._variables,
+                env=os.environ | self.variables,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,

@@ -102,6 +102,8 @@ class RaftCluster(Running):
     def start(self) -> None:
         """Bring all nodes up: initialised, unsealed, all voters."""
         first, *rest = self.nodes
+        if self.program.autopilot_can_hang and not rest:
+            first.disable_autopilot()
         first.start()
         wait_until(
             "the first node", lambda: first.health() == NOT_INITIALISED, seconds=30, log=first.process.log
@@ -113,14 +115,24 @@ class RaftCluster(Running):
         [self.unseal_key] = keys["recovery_keys_base64" if self.unseals_itself else "keys_base64"]
         self.unseal(first)
         self.wait_for_leader()
+        self.ask("PUT", "sys/mounts/secret", {"type": "kv"})
+        if rest:
+            self._join(rest)
+
+    def _join(self, followers: list[RaftNode]) -> None:
         # A follower may vote once it was stable for so long; the default is 10 s.
         self.ask("PUT", "sys/storage/raft/autopilot/configuration", {"server_stabilization_time": "100ms"})
-        self.ask("PUT", "sys/mounts/secret", {"type": "kv"})
         # They join now, so that their first try finds a leader: the next try is 2 s later.
-        for node in rest:
+        for node in followers:
             node.start()
         self._unseal_all()
         wait_until("all nodes to vote", lambda: self.voters() == len(self.nodes), seconds=60, every=0.2)
+        if self.program.autopilot_can_hang:
+            # Not earlier: without autopilot a node counts for the quorum before it can answer.
+            for node in self.nodes:
+                node.disable_autopilot()
+            self._restart(self.nodes)
+            self.heal()
 
     def stop(self) -> None:
         """End all nodes."""

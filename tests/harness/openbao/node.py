@@ -121,6 +121,10 @@ class RaftNode:
         trust = [f"leader_ca_cert_file = {_text(self._authority.ca_file)}"] if self._authority else []
         return ["retry_join {", f"leader_api_addr = {_text(other.url)}", *trust, "}"]
 
+    def disable_autopilot(self) -> None:
+        """From its next start on, it makes no node a voter and tracks no node's health."""
+        self.process.variables |= self._program.variables({"RAFT_AUTOPILOT_DISABLE": "true"})
+
     def start(self) -> None:
         """Start it, and wait until it answers anything."""
         self.process.start()

@@ -38,6 +38,11 @@ class ServerProgram:
         return self.product == "openbao"
 
     @property
+    def autopilot_can_hang(self) -> bool:
+        """Whether a leader may hang when it is restored, is sealed or steps down. See decision 11."""
+        return not self.is_openbao
+
+    @property
     def settings(self) -> list[str]:
         """The first lines of its configuration."""
         # OpenBao locks no memory, and warns of the setting; Vault wants it said for Raft storage.

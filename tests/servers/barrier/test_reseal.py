@@ -60,9 +60,10 @@ def reseal(filled: Filled, folder: Path, capfd: pytest.CaptureFixture[str]) -> t
 
 def restore(cluster: RaftCluster, copy: Path, shares: Sequence[str]) -> None:
     """By force; each node is started again, since it counts shares as before until then, and unsealed."""
+    log = cluster.leader().process.log
     cluster.command("operator", "raft", "snapshot", "restore", "-force", str(copy))
     wait_until(
-        "a sealed node", lambda: any(node.health() == SEALED for node in cluster.nodes), seconds=60, every=0.2
+        "a sealed node", lambda: any(node.health() == SEALED for node in cluster.nodes), seconds=60, log=log
     )
     for node in cluster.nodes:
         node.process.kill()

@@ -44,6 +44,15 @@ def test_cluster(cluster_of: Callable[[str, int], RaftCluster], name: str, count
     assert snapshot.body.startswith(b"\x1f\x8b")
 
 
+@pytest.mark.parametrize("count", [1, 3])
+def test_vault_runs_without_autopilot(cluster_of: Callable[[str, int], RaftCluster], count: int) -> None:
+    """Its deadlock would fail any test that restores or seals. All nodes vote all the same."""
+    cluster = cluster_of(VAULT, count)
+    log = cluster.leader().process.log.read_text(encoding="utf-8")
+    assert log.rfind("disabling autopilot") > log.rfind("starting autopilot")
+    assert cluster.voters() == count
+
+
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_known_settings(cluster_of: Callable[[str, int], RaftCluster], name: str) -> None:
     """No setting that a server is started with is unknown to it."""

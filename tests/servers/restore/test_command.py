@@ -158,8 +158,6 @@ def test_into_a_fresh_cluster_without_any_document(
     desk = Desk(site, openbao, in_folder)
     (site.documents / "prod.yaml").unlink()
     with RaftCluster(tmp_path / "fresh", server_binary, authority=authority) as fresh:
-        # Vault 1.21 hangs for good in "stopping raft active node" when it is restored in its first second.
-        wait_until("autopilot to be at work", partial(_is_healthy, fresh), seconds=30, every=0.5)
         token = tmp_path / "token"
         token.write_text(witness.secret("the fresh root token", fresh.root_token))
         options = ["--target", f"file://{in_folder.path}", "--latest", "--to", fresh.addresses[0]]
@@ -179,11 +177,6 @@ def test_into_a_fresh_cluster_without_any_document(
         assert fresh.read_secret("x") == OLD
         assert fresh.read_secret("y") is None
     assert desk.data == "new", "the cluster of the backup is as it was"
-
-
-def _is_healthy(cluster: RaftCluster) -> bool:
-    state = cluster.ask("GET", "sys/storage/raft/autopilot/state")["data"]
-    return state is not None and bool(state["healthy"])
 
 
 # --- the leader is lost --------------------------------------------------------------------------
