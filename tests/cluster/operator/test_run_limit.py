@@ -1,0 +1,39 @@
+"""The limit on runs at once, with a real API server."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+from tests.cluster.operator.site import Site
+from tests.harness.kubernetes import pod_fates
+
+pytestmark = pytest.mark.servers
+
+#: Neither the order of their names, nor the one in which they are created.
+ORDER = ("c", "e", "a", "d", "b")
+
+
+def test_clusters_start_in_the_order_in_which_they_began_to_wait(site: Site) -> None:
+    """With one place, each end of a run starts exactly one other: the one that has waited longest."""
+
+    def started() -> set[str]:
+        return {name for name in ORDER if site.jobs(name)}
+
+    def waits(name: str) -> bool:
+        return bool(site.backup(name).get("waiting", {}).get("reason") == "TooManyRuns")
+
+    for name in sorted(ORDER):
+        site.add(name)
+        site.node.decide(site.namespace, name, pod_fates.Hangs())
+    with site.managed(options=["--max-runs", "1"]):
+        site.ask(name=ORDER[0])
+        site.until("the first run", started)
+        for name in ORDER[1:]:
+            site.ask(name=name)
+            site.until(f"{name} to wait", partial(waits, name))
+        for count, name in enumerate(ORDER, 1):
+            site.until(f"the run of {name}", partial(site.jobs, name))
+            assert started() == set(ORDER[:count])
+            site.node.decide(site.namespace, name, pod_fates.Succeeds())
+            assert site.until_settled(name)["successfulBackups"] == 1
