@@ -301,9 +301,12 @@ def test_only_pods_reach_the_port_of_probes_and_metrics() -> None:
 
 def test_the_conventions_of_other_charts_hold() -> None:
     """`fullnameOverride` names all objects, `commonLabels` are on all, and Prometheus obeys `interval`."""
-    objects = [each for each in render(INSTALLS["everything"]) if each["kind"] != "CustomResourceDefinition"]
+    objects = render({**INSTALLS["everything"], "crds": {"install": True}})
+    definitions = of_kind(objects, "CustomResourceDefinition")
+    assert len(definitions) == 2
     for each in objects:
-        assert "backups" in each["metadata"]["name"] or each["metadata"]["name"] == "keeper"
+        name = each["metadata"]["name"]
+        assert "backups" in name or name == "keeper" or each in definitions
         assert each["metadata"]["labels"]["team"] == "storage"
         assert each["metadata"]["labels"]["app.kubernetes.io/name"] == "bao-backup"
     assert the_only(objects, "ServiceMonitor")["spec"]["endpoints"][0]["interval"] == "1m"
