@@ -48,6 +48,7 @@ watch: $(INSTALLED)
 	@$(BIN)/python -m tests.project.watch
 
 lint: $(INSTALLED)
+	$(BIN)/pip check --disable-pip-version-check
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
@@ -114,7 +115,7 @@ sign: $(VENV)/release/.installed
 
 $(VENV)/release/.installed: requirements/release.lock $(INSTALLED)
 	@$(PYTHON) -m venv $(VENV)/release
-	@$(VENV)/release/bin/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/release.lock
+	@$(VENV)/release/bin/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/release.lock
 	@touch $@
 
 IMAGE ?= localhost/bao-backup:latest
@@ -141,7 +142,7 @@ $(INSTALLED): requirements/dev.lock pyproject.toml
 	  || { echo "bao-backup needs Python 3.11 or later; name one: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
 	@$(PYTHON) -m venv $(VENV)
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.lock
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@touch $@
 

@@ -123,7 +123,7 @@ def test_every_install_is_by_hash_or_without_the_network() -> None:
     """Everything that pip downloads is in a lock file with hashes; the wheel is local."""
     assert len(installs()) == 3
     for command in installs():
-        locked = {"--require-hashes", "-r"} <= set(command)
+        locked = {"--require-hashes", "--no-deps", "-r"} <= set(command)
         alone = {"--no-deps", "--no-index"} <= set(command)
         assert locked != alone, command
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from tests.harness.errors import HarnessError
 from tests.harness.space import require_space
-from tests.harness.wheels import REQUIREMENTS
+from tests.harness.wheels import FROM_LOCK, REQUIREMENTS
 
 #: All of them install the same packages with the same options.
 INSTALLERS = ("micromamba", "mamba", "conda")
@@ -75,8 +75,7 @@ class NewestPython:
         del say
         shutil.rmtree(fresh, ignore_errors=True)
         pip = [sys.executable, "-m", "pip", "--python", str(folder / self.programs.name / "bin/python3")]
-        options = ["--quiet", "--disable-pip-version-check", "--require-hashes", "--only-binary", ":all:"]
-        return [*pip, "install", *options, "--target", str(fresh), "-r", str(self.lock)], REQUIREMENTS
+        return [*pip, "install", *FROM_LOCK, "--target", str(fresh), "-r", str(self.lock)], REQUIREMENTS
 
 
 def _installer() -> str | None:
