@@ -105,7 +105,7 @@ def _rows(what: str, mine: Sequence[Restored], peers: Sequence[Restored]) -> lis
         timed(f"{what}: sending until accepted", pairs("sending"), wall, 1.1),
         timed(f"{what}: sending until the old data is back", pairs("back"), wall),
         Row(
-            f"{what}: sending until a leader has settled, as ours sees it",
+            f"{what}: sending until ours has confirmed the restore",
             seconds(settled),
             "",
             settled,
