@@ -4,6 +4,12 @@ default_install_hook_types: [pre-commit]
 repos:
   - repo: local
     hooks:
+      - id: pip-check
+        name: pip check
+        language: system
+        entry: .venv/bin/pip check --disable-pip-version-check
+        files: ^(requirements/|pyproject\.toml$)
+        pass_filenames: false
       - id: ruff-check
         name: ruff check
         language: system
