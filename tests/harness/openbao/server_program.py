@@ -39,7 +39,10 @@ class ServerProgram:
 
     @property
     def autopilot_can_hang(self) -> bool:
-        """Whether a leader may hang when it is restored, is sealed or steps down. See decision 11."""
+        """Whether a leader may hang when it is restored, is sealed or steps down.
+
+        See docs/decisions/0011-how-a-restore-ends.md.
+        """
         return not self.is_openbao
 
     @property

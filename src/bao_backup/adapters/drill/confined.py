@@ -19,7 +19,8 @@ _SIOCSIFFLAGS, _IFF_UP, _IFF_RUNNING = 0x8914, 0x1, 0x40
 _PR_SET_PDEATHSIG = 1
 #: Inside the folder.
 CONFIGURATION = "server.json"
-#: One node needs no autopilot, and with it Vault can hang in a restore (decision 11).
+#: One node needs no autopilot, and with it Vault can hang in a restore:
+#: docs/decisions/0011-how-a-restore-ends.md.
 _VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true"}
 
 
