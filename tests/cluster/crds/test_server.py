@@ -68,7 +68,12 @@ WRONG_CLUSTERS = [
 ]
 
 
-@pytest.mark.parametrize(("changes", "fields"), WRONG_CLUSTERS, ids=str)
+def _name(value: object) -> str:
+    # A set's order differs between processes, and a test's name must not.
+    return str(sorted(value) if isinstance(value, set) else value)
+
+
+@pytest.mark.parametrize(("changes", "fields"), WRONG_CLUSTERS, ids=_name)
 def test_a_wrong_cluster_is_refused_by_field(
     server: Server, changes: dict[str, Any], fields: set[str]
 ) -> None:
@@ -81,7 +86,7 @@ def test_a_wrong_cluster_is_refused_by_field(
 
 
 @pytest.mark.parametrize(
-    ("changes", "fields"), [(changes, set(expected)) for changes, expected in WRONG_RESTORES], ids=str
+    ("changes", "fields"), [(changes, set(expected)) for changes, expected in WRONG_RESTORES], ids=_name
 )
 def test_a_wrong_restore_is_refused_by_field(
     server: Server, changes: dict[str, Any], fields: set[str]
