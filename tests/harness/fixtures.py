@@ -160,14 +160,14 @@ def openbao_cluster(cluster_of: ClusterOf, server_name: str) -> RaftCluster:
 def cluster_of(servers_folder: Path, authority: Authority) -> Iterator[ClusterOf]:
     """Returns a cluster with TLS by its program's name, of `PROGRAMS`, and its number of nodes.
 
-    Each is started once, and returned with all nodes unsealed, whatever the previous test did to them.
+    Each is started once, and returned settled, whatever the previous test did to its nodes.
     """
     running: dict[tuple[str, int], RaftCluster] = {}
     with ExitStack() as stack:
 
         def give(name: str, count: int) -> RaftCluster:
             if (name, count) in running:
-                running[name, count].heal()
+                running[name, count].settle()
             else:
                 folder = servers_folder / f"{name.replace(' ', '-')}-of-{count}"
                 cluster = RaftCluster(folder, program(name), count=count, authority=authority)

@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any
 
 from tests.harness.certificates import LOOPBACK, Authority
-from tests.harness.client import Answer
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, Place, RaftNode
 from tests.harness.openbao.server_program import ServerProgram, of_binary
@@ -110,7 +109,7 @@ class RaftCluster(Running):
         )
         of = "recovery" if self.unseals_itself else "secret"
         shares = {f"{of}_shares": 1, f"{of}_threshold": 1}
-        keys = _checked(first.request("PUT", "sys/init", shares), "initialise").json()
+        keys = first.ask("PUT", "sys/init", shares)
         self.root_token = keys["root_token"]
         [self.unseal_key] = keys["recovery_keys_base64" if self.unseals_itself else "keys_base64"]
         self.unseal(first)
@@ -132,7 +131,7 @@ class RaftCluster(Running):
             for node in self.nodes:
                 node.disable_autopilot()
             self._restart(self.nodes)
-            self.heal()
+        self.settle()
 
     def stop(self) -> None:
         """End all nodes."""
@@ -140,12 +139,37 @@ class RaftCluster(Running):
             node.process.stop(grace=3)
 
     def heal(self) -> None:
-        """Start and unseal whatever a test left dead or sealed."""
+        """Start and unseal whatever is dead or sealed. It needs no token and writes nothing."""
         for node in self.nodes:
             if not node.process.running:
                 node.start()
         self._unseal_all()
         self.wait_for_leader()
+
+    def settle(self) -> None:
+        """Heal it, and wait until a write has reached every node: then it can lose any one of them.
+
+        An unsealed node does not count for the quorum yet. Raft's leader backs off from a node that was
+        gone, and steps down if it loses the other standby before it tries again.
+        """
+        self.heal()
+        if len(self.nodes) == 1:
+            return
+        wait_until("a write", self._takes_write, seconds=60, every=0.2, log=self.nodes[0].process.log)
+        written = max(node.applied_index() for node in self.nodes)
+        wait_until(
+            f"every node to apply entry {written}",
+            lambda: all(node.applied_index() >= written for node in self.nodes),
+            seconds=60,
+            log=self.nodes[0].process.log,
+        )
+
+    def _takes_write(self) -> bool:
+        # The leader of a moment ago may still step down for the quorum that the last test took from it.
+        leader = self.find_leader()
+        if leader is None:
+            return False
+        return leader.request("PUT", "cubbyhole/settled", {"a": "b"}, token=self.root_token).status == 204
 
     # --- who leads -----------------------------------------------------------------------------
 
@@ -157,15 +181,22 @@ class RaftCluster(Running):
         """The active node; raises HarnessError if there is none."""
         found = self.find_leader()
         if found is None:
-            raise HarnessError(f"no node of {self.addresses} leads")
+            logs = "".join(tail(node.process.log) for node in self.nodes)
+            raise HarnessError(f"no node of {self.addresses} leads{logs}")
         return found
 
     def wait_for_leader(self, seconds: float = 30) -> RaftNode:
         """Wait for an active node, and return it."""
-        wait_until(
-            "a leader", lambda: self.find_leader() is not None, seconds=seconds, log=self.nodes[0].process.log
-        )
-        return self.leader()
+        found = None
+
+        def leads() -> bool:
+            nonlocal found
+            found = self.find_leader()
+            return found is not None
+
+        wait_until("a leader", leads, seconds=seconds, log=self.nodes[0].process.log)
+        assert found is not None
+        return found
 
     def standbys(self) -> list[RaftNode]:
         """The nodes that run and do not lead."""
@@ -194,7 +225,7 @@ class RaftCluster(Running):
         A leader needs its quorum for that: see `seal_all`.
         """
         if node.health() == ACTIVE:
-            _checked(node.request("PUT", "sys/seal", token=self.root_token), f"seal {node.name}")
+            node.ask("PUT", "sys/seal", token=self.root_token)
         else:
             self._restart([node])
 
@@ -239,8 +270,7 @@ class RaftCluster(Running):
 
     def step_down(self) -> None:
         """Make the leader give up."""
-        leader = self.leader()
-        _checked(leader.request("PUT", "sys/step-down", token=self.root_token), f"step down {leader.name}")
+        self.ask("PUT", "sys/step-down")
 
     # --- content -------------------------------------------------------------------------------
 
@@ -250,7 +280,7 @@ class RaftCluster(Running):
         Raises HarnessError if it fails.
         """
         token = self.root_token if token is None else token
-        return _checked(self.leader().request(method, path, body, token=token), f"{method} {path}").json()
+        return self.leader().ask(method, path, body, token=token)
 
     def write_secret(self, name: str, data: dict[str, str]) -> None:
         """Write a secret (engine kv version 1, mounted at `secret/`)."""
@@ -258,10 +288,11 @@ class RaftCluster(Running):
 
     def read_secret(self, name: str) -> dict[str, str] | None:
         """Read a secret; None if there is none."""
-        answer = self.leader().request("GET", f"secret/{name}", token=self.root_token)
+        leader = self.leader()
+        answer = leader.request("GET", f"secret/{name}", token=self.root_token)
         if answer.status == 404:
             return None
-        secret: dict[str, str] = _checked(answer, f"read secret/{name}").json()["data"]
+        secret: dict[str, str] = leader.content(answer, f"GET secret/{name}")["data"]
         return secret
 
     def fill(self, size: int) -> None:
@@ -312,9 +343,3 @@ class RaftCluster(Running):
         if leader is None:
             return False
         return leader.request("GET", "auth/token/lookup-self", token=self.root_token).status == 200
-
-
-def _checked(answer: Answer, doing: str) -> Answer:
-    if answer.status >= 300:
-        raise HarnessError(f"{doing}: {answer.status} {answer.body.decode(errors='replace').strip()[:500]}")
-    return answer

@@ -13,7 +13,7 @@ from tests.harness import client
 from tests.harness.certificates import Authority
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.server_program import ServerProgram
-from tests.harness.process import ServerProcess
+from tests.harness.process import ServerProcess, tail
 
 #: What `sys/health` answers. https://developer.hashicorp.com/vault/api-docs/system/health
 ACTIVE = 200
@@ -141,6 +141,22 @@ class RaftNode:
     def unsealed(self) -> bool:
         """Whether it is active or a standby."""
         return self.health() in (ACTIVE, STANDBY)
+
+    def applied_index(self) -> int:
+        """The number of the last Raft entry that it has applied; 0 while it cannot say."""
+        answer = self.request("GET", "sys/leader")
+        return int(answer.json().get("raft_applied_index", 0)) if answer.status == 200 else 0
+
+    def ask(self, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
+        """One request that must succeed; see `content`."""
+        return self.content(self.request(method, path, body, token=token), f"{method} {path}")
+
+    def content(self, answer: client.Answer, doing: str) -> Any:
+        """The JSON of one of its answers; raises HarnessError with the end of its log for a refusal."""
+        if answer.status >= 300:
+            said = answer.body.decode(errors="replace").strip()[:500]
+            raise HarnessError(f"{doing}: {answer.status} {said}{tail(self.process.log)}")
+        return answer.json()
 
     def request(
         self, method: str, path: str, body: Any = None, *, token: str = "", timeout: float = 30

@@ -43,6 +43,7 @@ def test_three_servers_take_the_copy(
         restore(cluster, copy, shares)
         cluster.root_token = filled.root_token
         wait_until("three voters", lambda: cluster.voters() == 3, seconds=60, every=0.5)
+        cluster.settle()
         cluster.kill(cluster.leader())
         cluster.wait_for_leader()
         assert cluster.read_secret("app/db") == filled.secrets["", "secret/app/db", 0]

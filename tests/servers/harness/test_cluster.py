@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import time
 from http.client import HTTPException
 from pathlib import Path
 
 import pytest
 from tests.harness import client
+from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import (
     AUDIENCE,
@@ -54,6 +56,22 @@ def test_failover(openbao_cluster: RaftCluster) -> None:
     assert openbao_cluster.read_secret("kept") == {"value": "1"}
     openbao_cluster.revive(old)
     assert old.health() == STANDBY
+
+
+@every_server
+def test_a_settled_cluster_can_lose_any_standby(openbao_cluster: RaftCluster) -> None:
+    """The leader stays, although only a node that has just come back gives it the quorum."""
+    leader = openbao_cluster.leader()
+    gone, other = openbao_cluster.standbys()
+    openbao_cluster.kill(gone)
+    openbao_cluster.write_secret("missed", {"value": "1"})
+    missed = leader.applied_index()
+    time.sleep(3)  # the leader's pause between two tries grows to seconds
+    openbao_cluster.settle()
+    assert gone.applied_index() > missed
+    openbao_cluster.kill(other)
+    openbao_cluster.write_secret("missed", {"value": "2"})
+    assert openbao_cluster.leader() is leader
 
 
 def test_seal(openbao_cluster: RaftCluster) -> None:

@@ -105,7 +105,7 @@ def own(
 @pytest.fixture
 def desk(own: RaftCluster, site: Site, in_folder: FolderPlace) -> Desk:
     """Old data in a folder, new data in the cluster, which is whole."""
-    own.heal()
+    own.settle()
     return Desk(site, own, in_folder)
 
 
@@ -113,7 +113,7 @@ def test_the_old_data_is_back_and_by_the_way_back_the_new(
     own: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
     """Through a bucket; the command that is printed at the end is used unchanged."""
-    own.heal()
+    own.settle()
     desk = Desk(site, own, in_bucket)
     ended = desk.restore("--latest")
     assert ended.code == 0, ended.err
@@ -276,7 +276,7 @@ def test_ended_while_it_is_sent(desk: Desk, what: str) -> None:
 
 def test_told_to_end_while_the_store_hangs(own: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
     """Within seconds, although the object stalls in the middle; the server's data is unchanged."""
-    own.heal()
+    own.settle()
     with FaultyProxy(in_bucket.minio.url) as proxy:
         desk = Desk(site, own, in_bucket, endpoint=proxy.url)
         with desk.befallen("before:restore:1", "HOLD") as restore:

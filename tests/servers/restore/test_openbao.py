@@ -101,7 +101,7 @@ def clusters(
 def site(tmp_path: Path, clusters: tuple[RaftCluster, RaftCluster]) -> Site:
     """All nodes serve."""
     target, source = clusters
-    target.heal()
+    target.settle()
     return Site(tmp_path, target, source)
 
 

@@ -240,7 +240,7 @@ def desk_of(
             cluster = RaftCluster(folder, program(name), count=count, authority=authority)
             cluster.__enter__()
             _own[name, count] = cluster
-        _own[name, count].heal()
+        _own[name, count].settle()
         return Desk(tmp_path, _own[name, count])
 
     return give
