@@ -215,7 +215,6 @@ def test_foreign_keys_in_azurite(azurite: Azurite, container: str) -> None:
 
 @pytest.mark.servers
 @pytest.mark.thorough
-@pytest.mark.timeout(400)
 def test_gcs(servers_folder: Path, tmp_path: Path) -> None:
     """fake-gcs-server returns everything at once, and needs about a minute to store so many objects."""
     for name in [*NAMES, *BESIDE]:
