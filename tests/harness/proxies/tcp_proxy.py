@@ -38,7 +38,7 @@ class ByteFaultKind(StrEnum):
     CLOSE = "close"  # ended in both directions, in order
     RESET = "reset"  # ended at once: the other side sees "connection reset by peer"
     STALL = "stall"  # open, but silent until `release`
-    WATCH = "watch"  # nothing, but `reached` is set
+    DISCARD = "discard"  # the sender gets rid of all its bytes, and the receiver waits for them in vain
 
 
 @dataclass(frozen=True)
@@ -222,7 +222,7 @@ class TcpProxy(Running):
         try:
             while piece := pair.receive(source):
                 passed = self._pass(pair, sink, way, passed, piece)
-            if not pair.ended.is_set():
+            if not pair.ended.is_set() and way not in pair.discarded:
                 sink.shutdown(socket.SHUT_WR)
         except OSError:
             # A reset of one side is a reset of the other.
@@ -237,7 +237,8 @@ class TcpProxy(Running):
             if fault and not self._cause(pair, fault):
                 raise ConnectionAbortedError
             count = self._room(way, passed, len(view))
-            pair.send(sink, view[:count])
+            if way not in pair.discarded:
+                pair.send(sink, view[:count])
             view = view[count:]
             passed += count
             with self._lock:
@@ -269,7 +270,8 @@ class TcpProxy(Running):
         released = self._released
         self.reached.set()
         match fault.kind:
-            case ByteFaultKind.WATCH:
+            case ByteFaultKind.DISCARD:
+                pair.discarded.add(fault.way)
                 return True
             case ByteFaultKind.STALL:
                 while not released.wait(PATIENCE):
@@ -287,6 +289,7 @@ class _Pair:
         self.client = client
         self.server = server
         self.ended = threading.Event()
+        self.discarded: set[Way] = set()
 
     def check(self) -> None:
         """Raise OSError after this has ended."""

@@ -17,7 +17,7 @@ from tests.servers.program import PART, Running, Site
 
 pytestmark = pytest.mark.servers
 
-#: Slow enough that a stream lasts longer than whatever is done to its leader.
+#: So that the leader still writes when it is told to end.
 SLOWLY = 4 << 20
 #: The first part is on its way to the store by then.
 IN_MID_STREAM = PART + (1 << 20)
@@ -56,21 +56,16 @@ def step_down(cluster: RaftCluster, leader: RaftNode) -> None:
 def in_mid_stream(
     full_cluster: RaftCluster, proxies: dict[str, TcpProxy], site: Site, in_bucket: BucketPlace
 ) -> Running:
-    """A run that is uploading its first part, while the rest of the snapshot is still arriving."""
-    slow = proxies[full_cluster.leader().name]
-    slow.throttle(SLOWLY)
-    slow.set(ByteFault(ByteFaultKind.WATCH, IN_MID_STREAM))
+    """A run that is uploading its first part, while the leader's proxy holds back the rest."""
+    holding = proxies[full_cluster.leader().name]
+    holding.set(ByteFault(ByteFaultKind.STALL, IN_MID_STREAM))
     site.describe("failover", full_cluster, in_bucket.target(site), addresses=addresses(proxies))
     run = site.begin_job(site.job("failover"))
-    assert slow.reached.wait(60)
-    assert_untouched_so_far(in_bucket)
+    assert holding.reached.wait(60)
+    wait_until("an upload is under way", lambda: len(in_bucket.leftovers()) == 1, seconds=20)
+    assert in_bucket.visible() == []
+    holding.throttle(SLOWLY)
     return run
-
-
-def assert_untouched_so_far(place: BucketPlace) -> None:
-    """An upload is in progress, and nothing is visible."""
-    assert place.visible() == []
-    assert len(place.leftovers()) == 1
 
 
 @pytest.mark.parametrize("befall", [kill, seal, step_down])
@@ -83,6 +78,8 @@ def test_leader_lost_in_mid_stream(
 ) -> None:
     """The upload is aborted, the new leader is found, and the second try succeeds through it."""
     old = full_cluster.leader()
+    # A server seals or steps down only when it has written the whole snapshot. The run must not get it.
+    proxies[old.name].set(ByteFault(ByteFaultKind.DISCARD, IN_MID_STREAM + 1))
     befall(full_cluster, old)
     # A node that only ceases to lead may go on with the stream; here it is cut off, as by a Service.
     proxies[old.name].reset_all()
@@ -97,12 +94,15 @@ def test_leader_lost_in_mid_stream(
 @pytest.mark.parametrize("befall", [seal, step_down])
 def test_leader_that_ceases_to_lead_may_end_its_stream(
     full_cluster: RaftCluster,
+    proxies: dict[str, TcpProxy],
     in_mid_stream: Running,
     in_bucket: BucketPlace,
     befall: Callable[[RaftCluster, RaftNode], None],
 ) -> None:
     """Servers complete a snapshot that they have begun; it counts, or the second attempt does."""
-    befall(full_cluster, full_cluster.leader())
+    old = full_cluster.leader()
+    proxies[old.name].release()
+    befall(full_cluster, old)
     ended = in_mid_stream.wait(90)
     assert ended.result["tries"] in (1, 2), ended.err
     assert_backup(in_bucket, ended, tries=ended.result["tries"])
@@ -111,11 +111,15 @@ def test_leader_that_ceases_to_lead_may_end_its_stream(
 def test_waits_for_an_election(full_cluster: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:
     """A run that starts without a leader reports it, waits, and backs up through the elected one."""
     old = full_cluster.leader()
+    standby = full_cluster.standbys()[0]
     site.describe("election", full_cluster, in_bucket.target(site))
+    # Two nodes would elect one within a second or two, perhaps before the run has started.
+    full_cluster.seal(standby)
     full_cluster.kill(old)
-    ended = site.begin_job(site.job("election")).wait()
-    assert "waiting for a leader: " in ended.err
-    assert_backup(in_bucket, ended)
+    run = site.begin_job(site.job("election"))
+    wait_until("it waits", lambda: "waiting for a leader: " in run.said, seconds=20)
+    full_cluster.unseal(standby)
+    assert_backup(in_bucket, run.wait())
 
 
 def test_sealed_and_unreachable_nodes_are_passed_over(

@@ -25,7 +25,7 @@ SLOWLY = 8 << 10
 def proxy(full_openbao: RaftCluster) -> Iterator[TcpProxy]:
     """In front of the one node; it passes the snapshot fast to the named point, and slowly from there."""
     with TcpProxy(full_openbao.addresses[0]) as proxy:
-        proxy.set(ByteFault(ByteFaultKind.WATCH, IN_MID_STREAM))
+        proxy.set(ByteFault(ByteFaultKind.STALL, IN_MID_STREAM))
         yield proxy
 
 
@@ -35,6 +35,7 @@ def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name:
     run = site.begin_job(site.job(name))
     assert proxy.reached.wait(60)
     proxy.throttle(SLOWLY)
+    proxy.release()
     wait_until("an upload is under way", lambda: len(place.leftovers()) == 1, seconds=10)
     assert place.visible() == []
     return run
@@ -43,7 +44,7 @@ def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name:
 def again(proxy: TcpProxy) -> None:
     """Fast to the named point, for the next run."""
     proxy.throttle(None)
-    proxy.set(ByteFault(ByteFaultKind.WATCH, IN_MID_STREAM))
+    proxy.set(ByteFault(ByteFaultKind.STALL, IN_MID_STREAM))
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])

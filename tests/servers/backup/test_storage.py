@@ -123,7 +123,7 @@ def test_store_goes_away_in_mid_upload(
 ) -> None:
     """Exit 5 in bounded time; after the store's return the next run removes the leftovers, and succeeds."""
     with TcpProxy(minio.url) as proxy:
-        proxy.set(ByteFault(ByteFaultKind.WATCH, 2 << 20, Way.UP))
+        proxy.set(ByteFault(ByteFaultKind.STALL, 2 << 20, Way.UP))
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
         run = site.begin_job(site.job("stored", target=IMPATIENT))
         assert proxy.reached.wait(30)

@@ -86,19 +86,18 @@ def test_seal(openbao_cluster: RaftCluster) -> None:
 
 
 def test_leader_dies_in_mid_stream(openbao_cluster: RaftCluster) -> None:
-    """A throttled snapshot breaks off when the leader is killed, since most of it is with the leader."""
+    """A stalled snapshot breaks off when the leader is killed, since most of it is with the leader."""
     openbao_cluster.fill(6 << 20)
     leader = openbao_cluster.leader()
     with TcpProxy(leader.url) as proxy:
-        proxy.throttle(1 << 20)
-        proxy.set(ByteFault(ByteFaultKind.WATCH, at=200_000))
+        proxy.set(ByteFault(ByteFaultKind.STALL, at=400_000))
         connection = client.connect(proxy.url, leader.context)
         connection.request("GET", f"/v1/{SNAPSHOT}", headers={"X-Vault-Token": openbao_cluster.root_token})
         response = connection.getresponse()
         received = len(response.read(300_000))
-        assert proxy.reached.is_set()
+        assert proxy.reached.wait(30)
         openbao_cluster.kill(leader)
-        proxy.throttle(None)
+        proxy.release()
         with pytest.raises((OSError, HTTPException)):
             response.read()
         connection.close()

@@ -66,6 +66,15 @@ def connect(proxy: TcpProxy, timeout: float = 10) -> socket.socket:
     return socket.create_connection(("127.0.0.1", proxy.port), timeout)
 
 
+def assert_silent(client: socket.socket) -> None:
+    """Nothing arrives for a while, not even the end. Other reads keep their long timeout."""
+    patience = client.gettimeout()
+    client.settimeout(0.3)
+    with pytest.raises(TimeoutError):
+        client.recv(1)
+    client.settimeout(patience)
+
+
 def read_all(proxy: TcpProxy) -> bytes:
     """The data that a client receives until the orderly end."""
     with connect(proxy) as client:
@@ -131,10 +140,9 @@ def test_fault_upwards(proxy: TcpProxy, source: Source) -> None:
 def test_stall(proxy: TcpProxy) -> None:
     """A stalled connection sends nothing after exactly this many bytes, until it is released."""
     proxy.set(ByteFault(ByteFaultKind.STALL, at=70_000))
-    with connect(proxy, timeout=0.5) as client:
+    with connect(proxy) as client:
         assert read(client, 70_000) == CONTENT[:70_000]
-        with pytest.raises(TimeoutError):
-            client.recv(1)
+        assert_silent(client)
         assert proxy.reached.is_set()
         proxy.release()
         assert read(client) == CONTENT[70_000:]
@@ -151,11 +159,14 @@ def test_stall_ends(proxy: TcpProxy, source: Source) -> None:
     assert source.broken.wait(5)
 
 
-def test_watch(proxy: TcpProxy) -> None:
-    """A watch point reports that the bytes have passed, and changes nothing."""
-    proxy.set(ByteFault(ByteFaultKind.WATCH, at=50_000))
+def test_discard(proxy: TcpProxy) -> None:
+    """The server sends everything, and the client gets neither the rest nor the end."""
+    proxy.set(ByteFault(ByteFaultKind.DISCARD, at=50_000))
     assert not proxy.reached.is_set()
-    assert read_all(proxy) == CONTENT
+    with connect(proxy) as client:
+        assert read(client, 50_000) == CONTENT[:50_000]
+        wait_until("the server's last byte", lambda: proxy.passed[Way.DOWN] == len(CONTENT), seconds=30)
+        assert_silent(client)
     assert proxy.reached.is_set()
 
 
@@ -178,9 +189,8 @@ def test_throttle_presses_back(proxy: TcpProxy) -> None:
 def test_pause(proxy: TcpProxy) -> None:
     """A paused proxy forwards nothing, and then continues where it was."""
     proxy.pause()
-    with connect(proxy, timeout=0.3) as client:
-        with pytest.raises(TimeoutError):
-            client.recv(1)
+    with connect(proxy) as client:
+        assert_silent(client)
         proxy.resume()
         assert read(client) == CONTENT
 
