@@ -30,6 +30,16 @@ os.execvpe(sys.argv[2], sys.argv[2:], os.environ)
 #: "Parent" above is the thread that starts the process, so all are started by one that stays.
 _starter = ThreadPoolExecutor(1, thread_name_prefix="starts-servers")
 
+#: Takes from root the two capabilities that open every file (prctl 24: PR_CAPBSET_DROP).
+_DROPS_CAPABILITIES = """
+import ctypes, os, sys
+if os.geteuid() == 0 and any(ctypes.CDLL(None).prctl(24, capability) for capability in (1, 2)):
+    sys.exit("root may not give up its capabilities")
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+#: Stands before a command for which the modes of files must count, also if root runs the tests.
+OBEYS_FILE_MODES = (sys.executable, "-I", "-S", "-c", _DROPS_CAPABILITIES)
+
 
 def wait_until(
     what: str, probe: Callable[[], bool], *, seconds: float, every: float = 0.05, log: Path | None = None

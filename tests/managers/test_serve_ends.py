@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.harness.process import OBEYS_FILE_MODES
 from tests.managers.serving import ask, command, serving
 from tests.managers.site import Site
 
@@ -161,25 +162,20 @@ def test_second_manager(site: Site) -> None:
     ("what", "mode", "words"),
     [
         ("state", 0o555, "permission denied"),
-        ("state", 0o500, "not readable"),
+        ("state", 0o000, "not readable"),
         ("config", 0o000, "not readable"),
     ],
 )
 def test_permissions(site: Site, what: str, mode: int, words: str) -> None:
-    """A folder without access rights is one clear line, with exit code 1; root becomes nobody for it."""
+    """A folder without access rights is one clear line, with exit code 1."""
     site.configure(site.document())
     site.state.mkdir()
     folder = {"state": site.state, "config": site.config}[what]
-    code = f"import sys; sys.path[:] = {sys.path!r}; import os, bao_backup.cli.commands.serve;"
-    code += "from bao_backup.cli.main import main;"
-    code += "os.getuid() or (os.setgroups([]), os.setgid(65534), os.setuid(65534)); sys.exit(main())"
-    line = [sys.executable, "-c", code, "serve", "--config", site.config, "--state", site.state]
-    for parent in site.config.parents:
-        if "pytest" in str(parent):
-            parent.chmod(0o755)
+    program = [*OBEYS_FILE_MODES, sys.executable, "-m", "bao_backup"]
+    line = [*program, "serve", "--config", str(site.config), "--state", str(site.state)]
     folder.chmod(mode)
     try:
-        done = subprocess.run(list(map(str, line)), check=False, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=60)
     finally:
         folder.chmod(0o700)
     assert done.returncode == 1, done.stderr

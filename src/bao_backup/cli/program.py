@@ -170,7 +170,17 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
         discard_output()
         return 0
     except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
-        return print_error(InternalError.unforeseen("run", error), verbose=verbose)
+        return print_error(_unhandled(error), verbose=verbose)
+
+
+def _unhandled(error: Exception) -> BaoBackupError:
+    """A defect, unless the user may not reach a path: then even the question whether it exists fails."""
+    if not (isinstance(error, PermissionError) and error.filename):
+        return InternalError.unforeseen("run", error)
+    hint = "give this user access to it and to every folder above it, or name another path"
+    refused = ConfigurationError(f"use {error.filename}", "permission denied", hint=hint)
+    refused.__cause__ = error
+    return refused
 
 
 def _dispatch(arguments: list[str], invocation: Invocation) -> int:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
-from bao_backup.adapters.storage.credentials.user_login import has_library, home_file, is_allowed
+from bao_backup.adapters.storage.credentials.user_login import has_file, has_library, home_file, is_allowed
 from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -232,7 +232,7 @@ def _has_login(environment: Mapping[str, str]) -> bool:
         return False
     named = environment.get("AZURE_CONFIG_DIR")
     folder = Path(named) if named else home_file(environment, ".azure")
-    return (folder / "azureProfile.json").is_file() and has_library("azure.identity")
+    return has_file(folder / "azureProfile.json") and has_library("azure.identity")
 
 
 def _application(given: Mapping[str, str], name: str, doing: str) -> tuple[str, str]:

@@ -26,6 +26,14 @@ def home_file(environment: Mapping[str, str], *path: str) -> Path:
     return Path(environment.get("HOME") or "/nonexistent").joinpath(*path)
 
 
+def has_file(file: Path) -> bool:
+    """Whether a login's file is there. A home that this user may not enter holds no login of theirs."""
+    try:
+        return file.is_file()
+    except PermissionError:
+        return False
+
+
 def has_library(module: str) -> bool:
     """Whether a vendor's library is installed. It is not loaded."""
     try:

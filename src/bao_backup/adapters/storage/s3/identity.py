@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple
 
-from bao_backup.adapters.storage.credentials.user_login import has_library, home_file, is_allowed
+from bao_backup.adapters.storage.credentials.user_login import has_file, has_library, home_file, is_allowed
 from bao_backup.adapters.storage.s3.addresses import (
     TokenService,
     container_service,
@@ -187,7 +187,7 @@ def has_profile(environment: Mapping[str, str]) -> bool:
         return True
     named = environment.get("AWS_CONFIG_FILE") or environment.get("AWS_SHARED_CREDENTIALS_FILE")
     files = (home_file(environment, ".aws", name) for name in ("config", "credentials"))
-    return (bool(named) or any(file.is_file() for file in files)) and has_library("boto3")
+    return (bool(named) or any(map(has_file, files))) and has_library("boto3")
 
 
 def _profile(target: Target, region: str, environment: Mapping[str, str]) -> Profile | None:

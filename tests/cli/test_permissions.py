@@ -1,0 +1,65 @@
+"""A folder that the user may not enter is a mistake with a name, never a defect of the program."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from tests.cli.world import Answer, World
+from tests.harness.process import OBEYS_FILE_MODES
+
+pytestmark = pytest.mark.servers  # a process for each case
+
+
+@pytest.fixture
+def closed(world: World) -> Iterator[Path]:
+    """The folder `closed`, beside the configuration."""
+    folder = world.folder / "closed"
+    folder.mkdir(mode=0)
+    yield folder
+    folder.chmod(0o700)
+
+
+def run(line: str) -> Answer:
+    """Run a command without root's right to open every file."""
+    command = [*OBEYS_FILE_MODES, sys.executable, "-m", "bao_backup", *line.split()]
+    done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120)
+    return Answer(done.returncode, done.stdout, done.stderr)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "serve --config closed/a",
+        "serve --config clusters.yaml --state closed/a",
+        "list --config closed/a",
+        "check --config closed/a",
+        "status --state closed/a",
+        "init --non-interactive --file closed/a",
+        "convert --file new.yaml closed/a",
+        "operator --image a --kubeconfig closed/a",
+        "backup --config clusters.yaml --result closed/a/result",
+    ],
+)
+def test_a_path_below_a_closed_folder(closed: Path, line: str) -> None:
+    """Exit 1, and one line that names the path and the cause."""
+    answer = run(line)
+    assert answer.code == 1, answer.err
+    assert f"{closed.name}/a" in answer.complaint
+    assert "permission denied" in answer.complaint.lower()
+
+
+@pytest.mark.parametrize("target", ["s3://bucket?region=a", "azure://container?account=account"])
+def test_a_closed_home_holds_no_cloud_login(
+    closed: Path, world: World, monkeypatch: pytest.MonkeyPatch, target: str
+) -> None:
+    """As after `sudo -u`, which may keep HOME: the command answers as it does with an empty home."""
+    monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", "http://127.0.0.1:1")
+    answers = []
+    for home in (world.folder, closed):
+        monkeypatch.setenv("HOME", str(home))
+        answers.append(run(f"list --target {target}&endpoint=https://127.0.0.1:1"))
+    assert answers[0] == answers[1]
