@@ -14,8 +14,11 @@ from bao_backup.core.errors.configuration import ConfigurationError
 _HINT = "name a file where there is room, and where you may write"
 
 
-def check_new_file(file: Path, *, overwrite: bool) -> None:
-    """Raise ConfigurationError if the file cannot be created, before any work is done for it."""
+def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
+    """Raise ConfigurationError if the file cannot be created, before any work is done for it.
+
+    `option` is how the user asks to overwrite, if the caller offers that.
+    """
     doing = f"write {file}"
     if str(file) == "-":
         hint = "name a file: it only appears after the backup is verified, which standard output cannot do"
@@ -25,7 +28,8 @@ def check_new_file(file: Path, *, overwrite: bool) -> None:
     if not os.path.isdir(file.parent):
         raise ConfigurationError(doing, "there is no such folder", hint="create it, or name another")
     if os.path.lexists(file) and not overwrite:
-        raise ConfigurationError(doing, "it exists already", hint="name another, or use --overwrite")
+        hint = f"name another, or use {option}" if option else "name another, or move it away"
+        raise ConfigurationError(doing, "it exists already", hint=hint)
 
 
 @contextmanager

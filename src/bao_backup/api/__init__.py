@@ -148,7 +148,7 @@ class Catalogue:
         self, key: str, file: Path, *, overwrite: bool = False, progress: OnProgress | None = None
     ) -> Contents:
         """Download a backup into a file, which appears only after the whole backup is verified."""
-        check_new_file(file, overwrite=overwrite)
+        check_new_file(file, overwrite=overwrite, option="overwrite=True")
         with operation(progress) as context:
             found = self._find(key, context)
             with new_file(file, overwrite=overwrite) as (out, _):

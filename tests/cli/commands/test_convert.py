@@ -58,7 +58,8 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
         'addr = "https://vault:8200"\nrole_id = "r"\nsecret_id = "s"\n'
         f'[local_storage]\npath = "{world.target}"\n'
     )
-    assert "it exists already" in command("convert", "old.toml", "--file", str(world.config), config=None).err
+    answer = command("convert", "old.toml", "--file", str(world.config), config=None)
+    assert answer.complaint.endswith("it exists already; name another, or move it away")
     assert command("convert", "old.toml", "--file", NEW, config=None).code == 0
     secret = world.folder / "secrets" / "vault-login" / "secret_id"
     secret.write_text("another\n")

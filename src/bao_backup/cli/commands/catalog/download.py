@@ -47,7 +47,7 @@ def download_command(
 
     FILE appears only after the whole backup is verified.
     """
-    check_new_file(file, overwrite=overwrite)
+    check_new_file(file, overwrite=overwrite, option="--overwrite")
     selected = select_backups(source)
     backup = selected.find(key)
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
