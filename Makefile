@@ -1,10 +1,11 @@
 # make demo    the main job on this machine, in less than a minute
-# make test    all checks and tests; builds the real servers when they are missing
+# make test    all checks and tests; installs the real servers when they are missing
 # make check   lint, types, layers, and the tests that took less than 50 ms the last time
+# make test-store STORE=URL  the suite of all stores on a bucket of yours, in a new folder
 # make watch   run the fast tests of each file that changes, until Ctrl-C
 # make bench   benchmarks beside their peers, with ratios
 # make fuzz    a longer fuzz run of the archive reader
-# make manifests  write what is generated for Kubernetes into deploy/
+# make manifests  write the generated files of deploy/ and docs/reference/ anew
 # make dist    build the wheel and the source distribution into dist/
 # make sbom    list the libraries of the image as CycloneDX, into dist/
 # make image   build the image with podman; IMAGE names it, PLATFORMS and LOCK=executor.lock choose another one
@@ -13,7 +14,7 @@
 # make deb     build a package for the Debian or Ubuntu of this machine into dist/
 # make site    build the pages into a site that can be searched, in build/site
 # make picture  record the sessions that the pages show anew, with a real OpenBao
-# make screenshot  take the picture of the report for an auditor anew (needs chromium)
+# make screenshot  take the pictures of the status page and of the report anew (needs chromium)
 # make drawings  draw the pictures of the pages anew from docs/images/*.dot (needs graphviz)
 # make news    print the news fragments as the next release will show them
 # make lock    pin the newest allowed versions of everything
@@ -21,25 +22,40 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
+SIDE_BY_SIDE = $(MAKE) --no-print-directory -j3 --output-sync=target
+# The tests on a control plane whose pods are played by a stand-in.
+WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/restores
 
 # Where somebody sets it, Python compiles every module anew at each start, and tests start thousands of programs.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-servers test-cluster check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
+.PHONY: demo test test-fast test-servers test-store test-cluster test-operator test-node check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
 
-test: lint servers
-	$(BIN)/pytest -q -m "not servers" -n 2 --dist worksteal
-	@$(MAKE) --no-print-directory -j2 --output-sync=target test-servers test-cluster
+# Two stages: tests with servers must not wait for a compiler.
+test: $(INSTALLED)
+	@$(SIDE_BY_SIDE) lint servers test-fast
+	@$(SIDE_BY_SIDE) test-servers test-operator test-node
 
-# Beside one another, since they mostly wait. Each process starts servers of its own, so a file stays in one.
+test-fast: $(INSTALLED)
+	$(BIN)/pytest -q -m "not servers" -n 3 --dist worksteal
+
+# More processes than cores, since these mostly wait. Each starts servers of its own, so a file stays in one.
 test-servers: servers
-	$(BIN)/pytest -q -m servers --ignore tests/cluster -n 2 --dist loadfile
+	$(BIN)/pytest -q -m servers --ignore tests/cluster -n 4 --dist loadfile --no-loadscope-reorder
 
-test-cluster: servers
-	$(BIN)/pytest -q -m servers tests/cluster
+test-store: $(INSTALLED)
+	$(BIN)/pytest -q tests/contracts/storage --store="$$STORE"
+
+test-cluster: test-operator test-node
+
+test-operator: servers
+	$(BIN)/pytest -q -m servers $(WITHOUT_NODE)
+
+test-node: servers
+	$(BIN)/pytest -q -m servers tests/cluster $(addprefix --ignore ,$(WITHOUT_NODE))
 
 check: lint
 	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --faster-than 0.05
@@ -72,6 +88,7 @@ manifests: $(INSTALLED)
 	$(BIN)/bao-backup crds --output-folder deploy/crds
 	$(BIN)/python -m tests.deploy.manifests
 	$(BIN)/python -m tests.deploy.chart_page
+	$(BIN)/python -m tests.project.commands
 	$(BIN)/python -m tests.project.fields
 	$(BIN)/python -m tests.project.metrics
 
@@ -126,11 +143,11 @@ image:
 
 # Hashes pin every file; no registry is named, so each machine uses its own.
 COMPILE := uv pip compile pyproject.toml --universal --python-version 3.11 --generate-hashes \
-  --extra keys --no-emit-index-url --no-annotate --no-header --upgrade --quiet
+  --no-emit-index-url --no-annotate --no-header --upgrade --quiet
 lock:
-	$(COMPILE) --extra operator -o requirements/run.lock
+	$(COMPILE) --extra operator --extra notify -o requirements/run.lock
 	$(COMPILE) -c requirements/run.lock -o requirements/executor.lock
-	$(COMPILE) --extra operator --group dev -o requirements/dev.lock
+	$(COMPILE) --extra operator --extra notify --group dev -o requirements/dev.lock
 	for group in build release go site moto key-services openbao-2.6.2 openbao-2.7.2; do \
 	  uv pip compile --group $$group --universal --python-version 3.11 --generate-hashes \
 	    --no-emit-index-url --no-annotate --no-header --upgrade --quiet -o requirements/$$group.lock || exit 1; \

@@ -24,11 +24,11 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
           python-version: "3.12"
-      # The real servers of the tests: built in half an hour, or taken from here.
+      # The real servers of the tests: installed in a few minutes, or taken from here.
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/bao-backup
-          key: servers-${{ runner.arch }}-${{ hashFiles('tests/harness/modules/**', 'tests/harness/packages/**', 'requirements/openbao-*.lock') }}
+          key: servers-${{ runner.arch }}-${{ hashFiles('tests/harness/modules/**', 'tests/harness/packages/**', 'requirements/*.lock') }}
           restore-keys: servers-${{ runner.arch }}-
       - run: .ci/run
 

@@ -1,28 +1,50 @@
-"""Programs of the channel conda-forge: stores and shells, pinned in `requirements/programs.lock`.
+"""Programs of the channel conda-forge, pinned by hash in `requirements/programs.lock`.
 
-python -m tests.harness.conda    pins the newest versions of what `requirements/programs.in` names
+python -m tests.harness.conda                     pins the newest versions of what `programs.in` names
+python -m tests.harness.conda LOCK FRESH PLACE    installs a lock into FRESH, which then moves to PLACE
 """
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
-import json
 import shutil
-import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.harness.errors import HarnessError
 from tests.harness.space import require_space
-from tests.harness.wheels import FROM_LOCK, REQUIREMENTS
+from tests.harness.wheels import FROM_LOCK, REQUIREMENTS, ROOT
 
-#: All of them install the same packages with the same options.
-INSTALLERS = ("micromamba", "mamba", "conda")
+CHANNEL = "conda-forge"
 #: What the packages take with their downloads.
-FREE = 2 << 30
+FREE = 4 << 30
+
+
+class Pin(NamedTuple):
+    """One line of a lock: a package's file in the channel, and its digest."""
+
+    subdir: str
+    name: str
+    version: str
+    build: str
+    file: str
+    sha256: str
+
+
+def pins(lock: Path) -> list[Pin]:
+    """The packages of a lock, whose lines are `SUBDIR/FILE SHA256`."""
+    found = []
+    for line in lock.read_text(encoding="utf-8").splitlines():
+        path, sha256 = line.split()
+        subdir, file = path.split("/")
+        name, version, build = file.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
+        found.append(Pin(subdir, name, version, build, file, sha256))
+    return found
 
 
 @dataclass(frozen=True)
@@ -33,23 +55,20 @@ class CondaPrograms:
     #: Pins every package of one platform, with its build and its hash.
     lock: Path
 
-    @property
-    def lacks(self) -> str:
-        """Which installer it needs, if none is here; empty: there is one."""
-        return "" if _installer() else "micromamba"
+    def version_of(self, package: str) -> str:
+        """The pinned version of one package."""
+        return next(each.version for each in pins(self.lock) if each.name == package)
 
     def stamp(self) -> str:
         """A digest of the pins."""
-        return hashlib.sha256(b"1|" + self.lock.read_bytes()).hexdigest()
+        return hashlib.sha256(b"2|" + self.lock.read_bytes()).hexdigest()
 
     def prepare(self, folder: Path, fresh: Path, say: Callable[[str], None]) -> tuple[list[str], Path]:
         """The command that installs them into the folder `fresh`, and where to run it."""
         del say
-        if self.lacks:
-            raise HarnessError(f"{self.name} needs {self.lacks}, and there is none on the PATH")
         require_space(folder, FREE, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
-        return [*create(fresh), "--quiet", "--file", str(self.lock)], REQUIREMENTS
+        return [sys.executable, "-m", __name__, str(self.lock), str(fresh), str(folder / self.name)], ROOT
 
 
 @dataclass(frozen=True)
@@ -61,11 +80,6 @@ class NewestPython:
     lock: Path
     programs: CondaPrograms
 
-    @property
-    def lacks(self) -> str:
-        """As of the programs."""
-        return self.programs.lacks
-
     def stamp(self) -> str:
         """A digest of the pins, and of those of Python."""
         return hashlib.sha256(self.programs.stamp().encode() + self.lock.read_bytes()).hexdigest()
@@ -75,32 +89,47 @@ class NewestPython:
         del say
         shutil.rmtree(fresh, ignore_errors=True)
         pip = [sys.executable, "-m", "pip", "--python", str(folder / self.programs.name / "bin/python3")]
-        return [*pip, "install", *FROM_LOCK, "--target", str(fresh), "-r", str(self.lock)], REQUIREMENTS
+        options = [*FROM_LOCK, "--no-compile", "--target", str(fresh)]
+        return [*pip, "install", *options, "-r", str(self.lock)], REQUIREMENTS
 
 
-def _installer() -> str | None:
-    return next(filter(None, map(shutil.which, INSTALLERS)), None)
+def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None:
+    """Install exactly the packages of `lock`; a file with another digest is refused. No script runs."""
+    import rattler  # noqa: PLC0415  # every test run loads this module, and few install
 
-
-def create(place: Path) -> list[str]:
-    """The command that creates an environment in `place`, without its packages."""
-    options = ["--yes", "--prefix", str(place), "--override-channels", "--channel", "conda-forge"]
-    return [_installer() or INSTALLERS[0], "create", *options]
+    channel = rattler.Channel(source).base_url
+    records = []
+    for each in pins(lock):
+        if each.subdir not in ("noarch", str(rattler.Subdir.current())):
+            raise HarnessError(f"{lock} is for {each.subdir}: pin it anew with python -m tests.harness.conda")
+        build, digest = rattler.BuildString(each.build), bytes.fromhex(each.sha256)
+        package = rattler.PackageRecord(each.name, each.version, build, 0, each.subdir, sha256=digest)
+        url = f"{channel.rstrip('/')}/{each.subdir}/{each.file}"
+        records.append(rattler.RepoDataRecord(package, each.file, url, channel))
+    with tempfile.TemporaryDirectory(dir=fresh.parent, prefix=".conda-") as downloads:
+        installing = rattler.install(
+            records,
+            fresh,
+            cache_dir=Path(downloads),
+            alternative_target_prefix=place,
+            execute_link_scripts=False,
+            show_progress=False,
+        )
+        asyncio.run(installing)
 
 
 def pin() -> None:
     """Write the lock for the platform of this machine."""
-    with tempfile.TemporaryDirectory() as folder:
-        command = [*create(Path(folder) / "new"), "--dry-run", "--json"]
-        command += ["--file", str(REQUIREMENTS / "programs.in")]
-        output = subprocess.run(command, check=True, capture_output=True).stdout
-    packages = json.loads(output)["actions"]["LINK"]
-    lines = sorted(
-        f"{each['name']}[version='{each['version']}',build='{each['build_string']}',sha256={each['sha256']}]\n"
-        for each in packages
-    )
+    import rattler  # noqa: PLC0415
+
+    wanted = (REQUIREMENTS / "programs.in").read_text(encoding="utf-8").splitlines()
+    records = asyncio.run(rattler.solve([CHANNEL], wanted, virtual_packages=rattler.VirtualPackage.detect()))
+    lines = sorted(f"{each.subdir}/{each.file_name} {each.sha256.hex()}\n" for each in records)
     (REQUIREMENTS / "programs.lock").write_text("".join(lines), encoding="utf-8")
 
 
 if __name__ == "__main__":
-    pin()
+    if sys.argv[1:]:
+        install(*map(Path, sys.argv[1:]))
+    else:
+        pin()

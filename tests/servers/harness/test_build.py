@@ -139,4 +139,4 @@ def test_unknown_name(capsys: pytest.CaptureFixture[str]) -> None:
     """An unknown name is refused, with the list of valid ones."""
     with pytest.raises(SystemExit):
         build.main(["nothing"])
-    assert "there are minio, vault, " in capsys.readouterr().err
+    assert "there are programs, bao-" in capsys.readouterr().err

@@ -63,10 +63,10 @@ def test_known_settings(cluster_of: Callable[[str, int], RaftCluster], name: str
 
 @pytest.mark.parametrize(
     ("name", "told", "status"),
-    [(OPENBAO, False, 405), (OPENBAO, True, 200), (OPENBAO_BEFORE, True, 200), (VAULT, False, 200)],
+    [(OPENBAO, False, 405), (OPENBAO, True, 200), (OPENBAO_BEFORE, True, 200), (VAULT, False, 403)],
 )
 def test_without_token(tmp_path: Path, name: str, told: bool, status: int) -> None:
-    """Whether generate-root answers without a token: on OpenBao only if it is configured."""
+    """Whether generate-root answers without a token: only if it is configured."""
     with RaftCluster(tmp_path, program(name), tls=False, without_token=told) as cluster:
         url = f"{cluster.addresses[0]}/v1/sys/generate-root/attempt"
         assert client.request("GET", url).status == status

@@ -1,0 +1,55 @@
+"""Packages of conda-forge are installed by their hashes, here from a channel on loopback."""
+
+import hashlib
+import io
+import json
+import tarfile
+
+import pytest
+from tests.harness import conda
+from tests.harness.errors import HarnessError
+from tests.harness.http_server import HttpResponse, HttpServer
+
+pytestmark = pytest.mark.servers
+FILE = "noarch/hello-there-1.0-0.tar.bz2"
+
+
+@pytest.fixture(scope="module")
+def package():
+    """A package with one program."""
+    index = {"name": "hello-there", "version": "1.0", "build": "0", "build_number": 0, "subdir": "noarch"}
+    files = {"info/index.json": json.dumps(index), "info/files": "bin/hello\n", "bin/hello": "echo hello\n"}
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:bz2") as archive:
+        for name, text in files.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(text)
+            archive.addfile(member, io.BytesIO(text.encode()))
+    return packed.getvalue()
+
+
+def install(folder, package, line):
+    """Install what a lock of one line pins, from a channel on loopback."""
+    (folder / "lock").write_text(f"{line}\n")
+    with HttpServer(lambda _request: HttpResponse(200, package)) as channel:
+        conda.install(folder / "lock", folder / "fresh", folder / "place", f"{channel.url}/channel")
+
+
+def test_a_pinned_package_is_installed(tmp_path, package):
+    """Its name may have hyphens."""
+    install(tmp_path, package, f"{FILE} {hashlib.sha256(package).hexdigest()}")
+    assert (tmp_path / "fresh/bin/hello").read_text() == "echo hello\n"
+    assert conda.CondaPrograms("hello", tmp_path / "lock").version_of("hello-there") == "1.0"
+
+
+def test_another_file_is_refused(tmp_path, package):
+    """Nothing of it is installed."""
+    with pytest.raises(Exception, match="hash mismatch"):
+        install(tmp_path, package, f"{FILE} {'0' * 64}")
+    assert not (tmp_path / "fresh/bin").exists()
+
+
+def test_a_lock_of_another_platform(tmp_path, package):
+    """The error says how to pin it anew."""
+    with pytest.raises(HarnessError, match="pin it anew"):
+        install(tmp_path, package, f"win-32/hello-1.0-0.conda {'0' * 64}")
