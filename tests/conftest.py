@@ -1,7 +1,10 @@
 """What all tests share: the fixtures of real servers, and settings that make all machines alike."""
 
+import gc
 import os
+import signal
 import sys
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -11,6 +14,7 @@ pytest_plugins = [
     "tests.known_durations",
     "tests.harness.installed",
     "tests.harness.fixtures",
+    "tests.harness.openbao.lived_in",
     "tests.harness.storage.azure_fixtures",
     "tests.harness.kubernetes.fixtures",
     "tests.cluster.node.fixtures",
@@ -18,6 +22,11 @@ pytest_plugins = [
 
 # A test that is about it names a stand-in; elsewhere nobody waits for a service that is not there.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+os.environ["GCE_METADATA_HOST"] = os.environ["GCE_METADATA_IP"] = "127.0.0.1:9"
+os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
+
+# Dozens of Go programs share the cores. With one thread each they need a third less CPU time.
+os.environ["GOMAXPROCS"] = "1"
 
 # Commands use the server and the login of the shell. No test may reach those of the person who runs it.
 for _name in list(os.environ):
@@ -25,8 +34,28 @@ for _name in list(os.environ):
         del os.environ[_name]
 
 # The time to make or to run an example depends on the machine, so it fails no property.
-settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])
-settings.load_profile("untimed")
+settings.register_profile("random", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# Seeded, so that a commit has one result. `--hypothesis-profile random` looks for new examples.
+settings.register_profile("seeded", settings.get_profile("random"), derandomize=True, database=None)
+settings.load_profile("seeded")
+
+
+@pytest.fixture(autouse=True)
+def _signals_as_before() -> Iterator[None]:
+    """A run ignores signals after its end. Processes that later tests start would inherit that."""
+    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+    yield
+    for number, handler in before.items():
+        if signal.getsignal(number) is not handler:
+            signal.signal(number, handler)
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Keep the collected tests out of garbage collections, which stop all stand-ins and proxies."""
+    gc.collect()
+    gc.freeze()
+    # Hypothesis asks the collector who holds its generator, and does not see a frozen holder.
+    session.config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random`")
 
 
 def pytest_configure(config: pytest.Config) -> None:

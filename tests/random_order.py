@@ -12,6 +12,12 @@ from typing import Any
 
 import pytest
 
+#: Their files take longest. At the end of a run, one process would work on them while the others wait.
+_FIRST = (
+    *("tests/servers/restore/", "tests/servers/balancers/", "tests/servers/barrier/", "tests/managers/"),
+    *("tests/servers/test_", "tests/servers/policies/", "tests/deploy/"),
+)
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """The option `--seed`."""
@@ -41,6 +47,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if item.get_closest_marker("servers") is None:
             modules[item.nodeid.partition("::")[0]].append(item)
     slow = [item for item in items if item.get_closest_marker("servers") is not None]
+    slow.sort(key=lambda item: not item.nodeid.startswith(_FIRST))
     names = sorted(modules)
     chance.shuffle(names)
     for name in names:

@@ -14,7 +14,7 @@ from tests.harness import build, client
 from tests.harness.certificates import Authority
 from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import account_logins, jobs
-from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
 from tests.harness.kubernetes.fixtures import KEYS_AUDIENCE, KEYS_POLICY, minio_openid
 from tests.harness.node import lost_node, network
 from tests.harness.node.node import Node
@@ -49,7 +49,7 @@ pathlib.Path("/dev/termination-log").write_text(json.dumps(found))
 REACH = """
 import pathlib, ssl, sys, urllib.request
 context = ssl.create_default_context(cafile="/etc/bao/tls/ca.crt")
-answer = urllib.request.urlopen(sys.argv[1], timeout=10, context=context)
+answer = urllib.request.urlopen(sys.argv[1], timeout=120, context=context)
 pathlib.Path("/dev/termination-log").write_text(str(answer.status))
 """
 
@@ -147,10 +147,14 @@ def test_an_account_may_do_what_its_roles_say_and_no_more(control_plane: Control
         *("create", "rolebinding", "reader", "--clusterrole=view", f"--serviceaccount={namespace}:reader"),
         *("-n", namespace),
     )
+    control_plane.until_allowed(subject, ("", "configmaps", "list"), namespace)
+    maps = f"/api/v1/namespaces/{namespace}/configmaps"
+    wait_until("a ConfigMap", lambda: control_plane.request("GET", maps).json()["items"], seconds=PATIENCE)
     mine = control_plane.service_account_kubeconfig("reader", namespace)
     assert control_plane.kubectl("get", "configmaps", "-o", "name", kubeconfig=mine)
     with pytest.raises(HarnessError, match="Forbidden"):
         control_plane.kubectl("get", "secrets", kubeconfig=mine)
+    wait_until("the audit log", lambda: len(requests_for(control_plane, subject)) > 1, seconds=30)
     asked = [(each["verb"], each["objectRef"]["resource"]) for each in requests_for(control_plane, subject)]
     assert asked == [("list", "configmaps"), ("list", "secrets")]
 
@@ -350,5 +354,5 @@ def test_a_lost_node_is_noticed(control_plane: ControlPlane, real_node: Node, op
         )
         assert not real_node.ready()
         control_plane.kubectl("delete", "job", "lost", "--wait=false")
-    assert real_node.ready()
+    wait_until("the node to be ready", real_node.ready, seconds=60, every=0.2)
     wait_until("the pod to end", lambda: not jobs.pods(control_plane, "lost"), seconds=60, every=0.2)

@@ -12,6 +12,9 @@ from urllib.parse import urlsplit
 
 from tests.harness.errors import HarnessError
 
+#: How long a server may take to answer, in seconds.
+TIMEOUT = 120.0
+
 
 @dataclass(frozen=True)
 class Answer:
@@ -27,7 +30,7 @@ class Answer:
         return json.loads(self.body) if self.body else None
 
 
-def connect(url: str, context: ssl.SSLContext | None = None, timeout: float = 30) -> HTTPConnection:
+def connect(url: str, context: ssl.SSLContext | None = None, timeout: float = TIMEOUT) -> HTTPConnection:
     """A connection to the host of `url`; `context` is needed for https."""
     parts = urlsplit(url)
     if parts.hostname is None or parts.port is None:
@@ -44,7 +47,7 @@ def request(
     body: bytes = b"",
     headers: Mapping[str, str] | None = None,
     context: ssl.SSLContext | None = None,
-    timeout: float = 30,
+    timeout: float = TIMEOUT,
 ) -> Answer:
     """Send one request and return the answer, with any status; raises HarnessError if there is none."""
     parts = urlsplit(url)

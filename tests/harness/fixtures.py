@@ -15,7 +15,6 @@ from typing import TypeAlias
 import pytest
 from tests.harness import build
 from tests.harness.certificates import Authority
-from tests.harness.installed import installed
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, program
 from tests.harness.storage.gcs import FakeGcs
@@ -25,6 +24,8 @@ from tests.harness.storage.s3_servers import S3_PROGRAMS, S3Server
 
 #: Gives a running cluster by its program's name, of `PROGRAMS`, and its number of nodes.
 ClusterOf: TypeAlias = Callable[[str, int], RaftCluster]
+#: The shared clusters of several nodes, and whether the current file has asked for each.
+_in_use = pytest.StashKey[dict[RaftCluster, bool]]()
 
 
 @pytest.fixture(scope="session")
@@ -94,17 +95,16 @@ def bucket(minio: Minio, request: pytest.FixtureRequest) -> Iterator[str]:
     minio.root.remove_bucket(name)
 
 
-@pytest.fixture(scope="session")
-def s3_server(servers_folder: Path, pytestconfig: pytest.Config) -> Iterator[Callable[[str], S3Server]]:
-    """Returns a running S3 server by its name, of `S3_PROGRAMS`; each is started once."""
+@pytest.fixture(scope="module")
+def s3_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], S3Server]]:
+    """Returns a running S3 server by its name, of `S3_PROGRAMS`; each is started once for a file."""
     running: dict[str, S3Server] = {}
     with ExitStack() as stack:
 
         def give(name: str) -> S3Server:
             if name not in running:
-                target = S3_PROGRAMS[name].target
-                place = installed(pytestconfig, target) if target else build.binary(name)
-                server = S3Server(name, servers_folder / name, place)
+                place = build.binary(S3_PROGRAMS[name].binary or name)
+                server = S3Server(name, tmp_path_factory.mktemp(name), place)
                 running[name] = stack.enter_context(server)
             return running[name]
 
@@ -157,10 +157,12 @@ def openbao_cluster(cluster_of: ClusterOf, server_name: str) -> RaftCluster:
 
 
 @pytest.fixture(scope="session")
-def cluster_of(servers_folder: Path, authority: Authority) -> Iterator[ClusterOf]:
+def cluster_of(
+    servers_folder: Path, authority: Authority, pytestconfig: pytest.Config
+) -> Iterator[ClusterOf]:
     """Returns a cluster with TLS by its program's name, of `PROGRAMS`, and its number of nodes.
 
-    Each is started once, and returned settled, whatever the previous test did to its nodes.
+    Each is made once, and returned settled, whatever the previous test did to its nodes.
     """
     running: dict[tuple[str, int], RaftCluster] = {}
     with ExitStack() as stack:
@@ -172,6 +174,19 @@ def cluster_of(servers_folder: Path, authority: Authority) -> Iterator[ClusterOf
                 folder = servers_folder / f"{name.replace(' ', '-')}-of-{count}"
                 cluster = RaftCluster(folder, program(name), count=count, authority=authority)
                 running[name, count] = stack.enter_context(cluster)
+            if count > 1:
+                pytestconfig.stash.setdefault(_in_use, {})[running[name, count]] = True
             return running[name, count]
 
         yield give
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _idle_clusters_rest(pytestconfig: pytest.Config) -> Iterator[None]:
+    """Stop the clusters of several nodes that a file did not use: their heartbeats cost 5 % of a core."""
+    yield
+    in_use = pytestconfig.stash.get(_in_use, {})
+    for cluster, used in in_use.items():
+        if not used:
+            cluster.rest()
+        in_use[cluster] = False

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 from tests.harness.errors import HarnessError
 
 #: Seconds for connections to close once everything that used them has ended.
-CLOSING = 10.0
+CLOSING = 40.0
 #: What a loop watches for itself: the pipe that wakes it.
 OWN_FILES = 1
 
@@ -34,7 +34,7 @@ class LoopThread:
         asyncio.set_event_loop(self.loop)
         self.loop.run_forever()
 
-    def call(self, work: Coroutine[Any, Any, Answer], seconds: float = 30) -> Answer:
+    def call(self, work: Coroutine[Any, Any, Answer], seconds: float = 120) -> Answer:
         """Return or raise the coroutine's result; called from any thread except the loop's own."""
         future = asyncio.run_coroutine_threadsafe(work, self.loop)
         try:

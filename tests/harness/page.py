@@ -9,12 +9,14 @@ import select
 import shlex
 import signal
 import subprocess
+import termios
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.harness.errors import HarnessError
+from tests.harness.process import SLOWER, wait_until
 from tests.harness.running import Running
 
 #: Commands to paste; what they print is in a block of `text` right behind them.
@@ -141,23 +143,24 @@ class Terminal(Running):
         file.write_text(text + "\n", encoding="utf-8")
         os.write(self._orders, f"{file}\n".encode())
         left, printed, seen = list(answers), "", 0
-        deadline = time.monotonic() + seconds
+        deadline = time.monotonic() + seconds * SLOWER
         while time.monotonic() < deadline:
             ready = select.select([self._master, self._answers], [], [], 0.1)[0]
             if self._master in ready:
                 printed += os.read(self._master, 1 << 16).decode(errors="replace").replace("\r\n", "\n")
                 if left and left[0][0] in printed[seen:]:
                     seen = printed.index(left[0][0], seen) + len(left[0][0])
-                    self._type(left.pop(0)[1])
-            elif self._answers in ready:
+                    self._type(*left.pop(0))
+            elif self._answers in ready and not select.select([self._master], [], [], 0)[0]:
                 said = os.read(self._answers, 1 << 16).decode().strip()
                 if left:
                     raise HarnessError(f"it did not ask {left[0][0]!r}: {printed}")
                 return Pasted(printed, said.removeprefix("done").strip())
-        raise HarnessError(f"not done within {seconds:g} s: {text}\n{printed}")
+        raise HarnessError(f"not done within {seconds * SLOWER:g} s: {text}\n{printed}")
 
-    def _type(self, line: str) -> None:
-        time.sleep(0.2)  # a program that hides what is typed needs an instant after its question
+    def _type(self, question: str, line: str) -> None:
+        if "will be hidden" in question:  # the servers' programs ask first, and hide the input afterwards
+            wait_until("no echo", lambda: not termios.tcgetattr(self._master)[3] & termios.ECHO, seconds=30)
         os.write(self._master, f"{line}\n".encode())
 
     def stop(self) -> None:

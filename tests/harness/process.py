@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -40,16 +41,30 @@ os.execv(sys.argv[1], sys.argv[1:])
 #: Stands before a command for which the modes of files must count, also if root runs the tests.
 OBEYS_FILE_MODES = (sys.executable, "-I", "-S", "-c", _DROPS_CAPABILITIES)
 
+#: Tests name how long a wait may take on a quiet machine. A busy one gets so many times as long.
+SLOWER = 4
+
+
+class PatientEvent(threading.Event):
+    """An event for which tests wait. Its limits count as those of `wait_until`."""
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return super().wait(timeout and timeout * SLOWER)
+
 
 def wait_until(
     what: str, probe: Callable[[], bool], *, seconds: float, every: float = 0.05, log: Path | None = None
 ) -> None:
-    """Call `probe` until it returns true; raises HarnessError with the end of the log after `seconds`."""
-    deadline = time.monotonic() + seconds
+    """Call `probe` until it returns true; raises HarnessError with the end of the log at the limit."""
+    asked = time.monotonic()
+    deadline = asked + seconds * SLOWER
     while not probe():
-        if time.monotonic() > deadline:
-            raise HarnessError(f"{what}: not within {seconds:g} s{tail(log)}")
-        time.sleep(every)
+        now = time.monotonic()
+        if now > deadline:
+            raise HarnessError(f"{what}: not within {seconds * SLOWER:g} s{tail(log)}")
+        # A costly probe must not take the CPU from what it waits for.
+        time.sleep(min(max(every, 2 * (now - asked)), 10 * every))
+        asked = time.monotonic()
 
 
 def children_of(pid: int) -> list[int]:

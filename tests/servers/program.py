@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, create_token
-from tests.harness.process import tail
+from tests.harness.process import SLOWER, tail
 
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
@@ -148,10 +148,10 @@ class Running:
     def wait(self, seconds: float = 60) -> Ended:
         """Wait for its end; after a timeout it is killed, and HarnessError is raised."""
         try:
-            code = self.process.wait(seconds)
+            code = self.process.wait(seconds * SLOWER)
         except subprocess.TimeoutExpired:
             self.kill()
-            raise HarnessError(f"it did not end within {seconds:g} s{tail(self._log)}") from None
+            raise HarnessError(f"it did not end within {seconds * SLOWER:g} s{tail(self._log)}") from None
         out = self._log.with_suffix(".out").read_text(encoding="utf-8", errors="replace")
         seconds = time.monotonic() - self._begun
         report = self._log.with_suffix(".result")

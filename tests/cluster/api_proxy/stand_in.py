@@ -13,6 +13,7 @@ from aiohttp import web
 from tests.harness.certificates import Authority
 from tests.harness.kubernetes.api_proxy import ApiProxy
 from tests.harness.loop_thread import LoopThread
+from tests.harness.ports import free_ports
 
 JOBS = "/apis/batch/v1/namespaces/security/jobs"
 JOB = f"{JOBS}/backup-prod"
@@ -46,7 +47,7 @@ class StandIn:
         self._context.verify_mode = ssl.CERT_OPTIONAL
         self._loop = LoopThread("stand-in")
         self._runner: web.ServerRunner | None = None
-        self.port = 0
+        (self.port,) = free_ports(1)
         self.seen: list[Arrived] = []
         #: What open watches are sent, each a queue; None ends them.
         self._feeds: list[asyncio.Queue[bytes | None]] = []
@@ -65,7 +66,6 @@ class StandIn:
     def start(self) -> None:
         """Listen, at the same port as before."""
         self._runner = self._loop.call(self._start())
-        self.port = int(self._runner.addresses[0][1])
 
     async def _start(self) -> web.ServerRunner:
         server = web.Server(self._handle, auto_decompress=False, access_log=None)
@@ -169,7 +169,7 @@ def open_call(
     proxy: ApiProxy, method: str, path: str, body: bytes | None = None, headers: dict[str, str] | None = None
 ) -> tuple[HTTPConnection, HTTPResponse]:
     """A client's call whose answer has begun."""
-    connection = HTTPConnection("127.0.0.1", proxy.port, timeout=60)
+    connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     try:
         connection.request(method, path, body, headers or {})
         return connection, connection.getresponse()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gzip
 import json
-import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -90,7 +89,7 @@ def test_a_token_is_shown_unless_the_client_has_its_own(stand_in: StandIn, autho
 
 def test_one_connection_serves_many_requests(proxy: ApiProxy) -> None:
     """A client's connection is kept after each answer."""
-    connection = HTTPConnection("127.0.0.1", proxy.port, timeout=10)
+    connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     connection.connect()
     first = connection.sock
     for _ in range(3):
@@ -156,10 +155,10 @@ def test_before(proxy: ApiProxy, stand_in: StandIn, forward: bool) -> None:
 
 def test_before_passes_on_for_a_client_that_is_gone(proxy: ApiProxy, stand_in: StandIn) -> None:
     """A request of a killed client still reaches the server, as on a real network."""
-    connection = HTTPConnection("127.0.0.1", proxy.port, timeout=10)
+    connection = HTTPConnection("127.0.0.1", proxy.port, timeout=240)
     rule = proxy.before(POST_JOB, lambda _: connection.close(), forward=True)
     connection.request("POST", JOBS, b"{}")
-    assert rule.reached.wait(10)
+    wait_until("the action", rule.reached.is_set, seconds=30)
     wait_until("it to arrive", lambda: len(stand_in.seen) == 1, seconds=10)
 
 
@@ -219,8 +218,11 @@ def test_hold(proxy: ApiProxy) -> None:
 def test_a_removed_rule_lets_go(proxy: ApiProxy) -> None:
     """Blocked requests continue when their rule is removed."""
     rule = proxy.hold(Match(), None, times=None)
-    threading.Timer(0.2, rule.remove).start()
-    assert call(proxy, "GET", JOB)[0] == 200
+    with ThreadPoolExecutor(1) as pool:
+        held = pool.submit(call, proxy, "GET", JOB)
+        wait_until("it to be held", rule.reached.is_set, seconds=30)
+        rule.remove()
+        assert held.result()[0] == 200
     assert call(proxy, "GET", JOB)[0] == 200
     assert len(rule.befallen) == 1
 

@@ -51,15 +51,9 @@ def named(name: str) -> Match:
 
 
 def names(watching: Watching, count: int) -> list[tuple[object, str]]:
-    """Type and object's name of the next events, without those of the namespace's own ConfigMap."""
-    found: list[tuple[object, str]] = []
-    while len(found) < count:
-        event = watching.event()
-        what = event["object"]
-        assert isinstance(what, dict)
-        if what["metadata"]["name"] != "kube-root-ca.crt":
-            found.append((event["type"], what["metadata"]["name"]))
-    return found
+    """Type and object's name of the next events."""
+    events = [watching.event() for _ in range(count)]
+    return [(event["type"], event["object"]["metadata"]["name"]) for event in events]
 
 
 def test_kubectl_goes_through(
@@ -115,6 +109,7 @@ def test_a_real_conflict(control_plane: ControlPlane, proxy: ApiProxy, maps: str
 def test_a_watch(control_plane: ControlPlane, proxy: ApiProxy, maps: str) -> None:
     """Real events arrive at once, selected ones are dropped, and then the watch expires."""
     with contextlib.closing(Watching(proxy, f"{maps}?watch=true")) as watching:
+        assert names(watching, 1) == [("ADDED", "kube-root-ca.crt")], "each namespace gets it"
         control_plane.create(maps, json.loads(config_map("one")))
         assert names(watching, 1) == [("ADDED", "one")]
         loss = proxy.lose_events(lambda event: event["object"]["metadata"]["name"] == "lost")

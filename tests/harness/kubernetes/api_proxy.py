@@ -82,7 +82,7 @@ class ApiProxy(Running):
     async def _start(self) -> tuple[ClientSession, web.ServerRunner, int]:
         session = ClientSession(
             connector=TCPConnector(limit=0, ssl=self._context),
-            timeout=ClientTimeout(total=None, sock_connect=10),
+            timeout=ClientTimeout(total=None),
             auto_decompress=False,
             skip_auto_headers=("Accept", "Accept-Encoding", "Content-Type", "User-Agent"),
         )
@@ -192,6 +192,8 @@ class ApiProxy(Running):
         except Exception as error:  # noqa: BLE001 - kept: `stop` raises it
             self.defects.append(error)
             return _dropped(incoming)
+        finally:
+            request.over = True
 
     async def _serve(self, request: ApiRequest, incoming: web.BaseRequest) -> web.StreamResponse:
         rule = self._rules.of(request)

@@ -46,6 +46,8 @@ class ApiRequest:
     status: int | None = None
     #: whether it was sent to the server, and that may have done it
     forwarded: bool = False
+    #: whether the proxy has answered or dropped it
+    over: bool = False
 
     @property
     def resource(self) -> str:

@@ -12,6 +12,7 @@ import os
 import subprocess
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -56,7 +57,7 @@ class ControlPlane(Running):
         api_arguments: Sequence[str] = (),
         audit: bool = False,
     ) -> None:
-        """With `network` the API server also listens on that network's address, where its pods reach it.
+        """With `network` it can have a node, which passes its pods' connections on to the API server.
 
         With `audit` every request except those of Kubernetes' own programs is recorded: `requests`.
         """
@@ -74,7 +75,6 @@ class ControlPlane(Running):
             port=self.port,
             etcd_port=etcd_port,
             etcd_peer_port=etcd_peer_port,
-            bind="0.0.0.0" if network else "127.0.0.1",
             hosts=(*LOOPBACK, *SERVICE_NAMES, *((network.address,) if network else ())),
             audit_log=self.audit_log,
         )
@@ -105,6 +105,9 @@ class ControlPlane(Running):
             if part is Part.CONTROLLER_MANAGER
             else control_plane_commands.scheduler(path)
         )
+        if part is Part.CONTROLLER_MANAGER and self.network is None:
+            # No test loses a node here, and a busy machine must not lose the stand-in.
+            command += ["--node-monitor-grace-period", "1h"]
         return self._process(f"kube-{part}", command)
 
     # --- up and down ---------------------------------------------------------------------------
@@ -172,13 +175,15 @@ class ControlPlane(Running):
 
     # --- requests ------------------------------------------------------------------------------
 
-    def request(self, method: str, path: str, body: Any = None, *, timeout: float = 30) -> client.Answer:
-        """One request as the administrator, whatever its answer's status; faster than kubectl."""
+    def request(
+        self, method: str, path: str, body: Any = None, *, timeout: float = client.TIMEOUT, user: str = ""
+    ) -> client.Answer:
+        """One request as the administrator or as `user`, whatever its status; faster than kubectl."""
         return client.request(
             method,
             self.url + path,
             body=json.dumps(body).encode() if body is not None else b"",
-            headers={"Content-Type": "application/json"},
+            headers={"Content-Type": "application/json"} | ({"Impersonate-User": user} if user else {}),
             context=self._admin_context,
             timeout=timeout,
         )
@@ -191,6 +196,22 @@ class ControlPlane(Running):
             raise HarnessError(f"POST {path}: {answer.status} {said[:500]}")
         created: dict[str, Any] = answer.json()
         return created
+
+    def replace(self, path: str, what: Mapping[str, Any]) -> None:
+        """Create an object below a path of the API, or replace it, even if a controller changes it, too."""
+        place = f"{path}/{what['metadata']['name']}"
+
+        def stored() -> bool:
+            there = self.request("GET", place)
+            if there.status == 404:
+                return bool(self.create(path, what))
+            version = {"resourceVersion": there.json()["metadata"]["resourceVersion"]}
+            answer = self.request("PUT", place, {**what, "metadata": what["metadata"] | version})
+            if answer.status not in (200, 409):
+                raise HarnessError(f"PUT {place}: {answer.status} {answer.body[:500]!r}")
+            return answer.status == 200
+
+        wait_until(f"{place} to be replaced", stored, seconds=30)
 
     def kubectl(self, *arguments: str, stdin: str | None = None, kubeconfig: Path | None = None) -> str:
         """Run kubectl, by default as the administrator; return its output.
@@ -221,6 +242,11 @@ class ControlPlane(Running):
             what = json.dumps({"apiVersion": "v1", "kind": "List", "items": list(what)})
         self.kubectl("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=what)
 
+    def _ensure(self, path: str, what: Mapping[str, Any]) -> None:
+        """As `apply`, but without the start of kubectl where the object is new."""
+        if self.request("POST", path, what).status != 201:
+            self.apply(what)
+
     def get(self, kind: str, name: str, namespace: str = "default") -> dict[str, Any]:
         """An object; raises HarnessError if there is none."""
         found: dict[str, Any] = json.loads(self.kubectl("get", kind, name, "-n", namespace, "-o", "json"))
@@ -244,7 +270,7 @@ class ControlPlane(Running):
     def create_namespace(self, name: str, labels: Mapping[str, str] | None = None) -> str:
         """Create a namespace that is ready for pods; return its name."""
         metadata = {"name": name, "labels": dict(labels or {})}
-        self.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
+        self._ensure("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})
         if Part.CONTROLLER_MANAGER in self.parts:
             self._wait_for_account(name)
         return name
@@ -254,7 +280,8 @@ class ControlPlane(Running):
     def create_service_account(self, name: str, namespace: str = "default") -> str:
         """Create a ServiceAccount; return its name as the subject of its tokens."""
         metadata = {"name": name, "namespace": namespace}
-        self.apply({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})
+        account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata}
+        self._ensure(f"/api/v1/namespaces/{namespace}/serviceaccounts", account)
         return f"system:serviceaccount:{namespace}:{name}"
 
     def token(
@@ -275,6 +302,15 @@ class ControlPlane(Running):
         token = self.token(account, namespace, seconds=12 * 3600)
         path = self.folder / f"{namespace}-{account}.kubeconfig"
         return kubeconfig.write(path, self.url, self.ca_file, token, namespace)
+
+    def until_allowed(self, user: str, right: tuple[str, str, str], namespace: str, name: str = "") -> None:
+        """Wait until a new right (group, resource, verb) is in force. That is a moment after its binding."""
+        group, resource, verb = right
+        resource, _, part = resource.partition("/")
+        asked = {"group": group, "resource": resource, "subresource": part, "verb": verb}
+        spec = {"user": user, "resourceAttributes": asked | {"namespace": namespace, "name": name}}
+        review = partial(self.create, "/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec})
+        wait_until(f"the right {right} of {user}", lambda: review()["status"]["allowed"], seconds=30)
 
     def requests(self, user: str = "") -> list[dict[str, Any]]:
         """The requests so far (audit events, audit.k8s.io/v1), optionally of one user.

@@ -18,6 +18,26 @@ _OWN_PARTS = {
     "users": ["admin", "system:apiserver", "system:kube-controller-manager", "system:kube-scheduler"],
     "userGroups": ["system:nodes", "system:serviceaccounts:kube-system", "system:unauthenticated"],
 }
+#: Resources, by group, whose watches go straight to etcd. Each cache costs a message twice a second.
+_NOT_CACHED = {
+    "": "endpoints limitranges persistentvolumeclaims persistentvolumes podtemplates replicationcontrollers"
+    " resourcequotas services",
+    "admissionregistration.k8s.io": "mutatingwebhookconfigurations validatingwebhookconfigurations",
+    "apiregistration.k8s.io": "apiservices",
+    "apps": "controllerrevisions daemonsets statefulsets",
+    "autoscaling": "horizontalpodautoscalers",
+    "batch": "cronjobs",
+    "certificates.k8s.io": "certificatesigningrequests",
+    "discovery.k8s.io": "endpointslices",
+    "flowcontrol.apiserver.k8s.io": "flowschemas prioritylevelconfigurations",
+    "networking.k8s.io": "ingressclasses ingresses ipaddresses networkpolicies servicecidrs",
+    "node.k8s.io": "runtimeclasses",
+    "policy": "poddisruptionbudgets",
+    "resource.k8s.io": "deviceclasses resourceclaims resourceclaimtemplates resourceslices",
+    "scheduling.k8s.io": "priorityclasses",
+    "storage.k8s.io": "csidrivers csinodes csistoragecapacities storageclasses volumeattachments"
+    " volumeattributesclasses",
+}
 
 
 @dataclass(frozen=True)
@@ -29,8 +49,7 @@ class Settings:
     port: int
     etcd_port: int
     etcd_peer_port: int
-    #: The address that the API server listens on, and all names and addresses it is reached by.
-    bind: str
+    #: All names and addresses that the API server is reached by.
     hosts: tuple[str, ...]
     audit_log: Path | None = None
 
@@ -58,6 +77,8 @@ def etcd(settings: Settings) -> list[str]:
         *("--data-dir", str(settings.folder / "etcd"), "--unsafe-no-fsync", "--log-level", "warn"),
         *("--listen-client-urls", settings.etcd_url, "--advertise-client-urls", settings.etcd_url),
         *("--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers),
+        # The API server cannot ask this etcd how far a watch has come. Without news, a new watch times out.
+        *("--experimental-watch-progress-notify-interval", "500ms"),
         *("--initial-cluster", f"default={peers}"),
         *("--cert-file", str(issued.certificate), "--key-file", str(issued.key)),
         *("--client-cert-auth", "--trusted-ca-file", str(settings.ca_file)),
@@ -70,8 +91,12 @@ def api_server(settings: Settings) -> list[str]:
     serving = authority.issue("kube-apiserver", settings.hosts)
     storage = authority.issue("etcd-client", ())
     kubelet = authority.issue("kubelet-client", (), group="system:masters")
+    uncached = [
+        f"{name}.{group}".strip(".") for group, names in _NOT_CACHED.items() for name in names.split()
+    ]
     return [
-        *("--bind-address", settings.bind, "--secure-port", str(settings.port)),
+        *("--watch-cache-sizes", ",".join(f"{name}#0" for name in uncached)),
+        *("--bind-address", "127.0.0.1", "--secure-port", str(settings.port)),
         *("--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none"),
         *("--etcd-servers", settings.etcd_url, "--etcd-cafile", str(settings.ca_file)),
         *("--etcd-certfile", str(storage.certificate), "--etcd-keyfile", str(storage.key)),

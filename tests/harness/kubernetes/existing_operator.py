@@ -10,7 +10,6 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from tests.harness.errors import HarnessError
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import wait_until
 
@@ -173,16 +172,7 @@ def install(plane: ControlPlane) -> None:
     """Install these CRDs in place of others with their names; returns when the API server serves them."""
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     for definition in custom_resource_definitions():
-        name = definition["metadata"]["name"]
-        there = plane.request("GET", f"{path}/{name}")
-        if there.status == 404:
-            plane.create(path, definition)
-        else:
-            version = there.json()["metadata"]["resourceVersion"]
-            metadata = {"name": name, "resourceVersion": version}
-            answer = plane.request("PUT", f"{path}/{name}", definition | {"metadata": metadata})
-            if answer.status != 200:
-                raise HarnessError(f"replace the CRD {name}: {answer.status} {answer.body[:500]!r}")
+        plane.replace(path, definition)
     for kind, part in (("OpenBaoCluster", "backup"), ("OpenBaoRestore", "source")):
         wait_until(f"the CRD of {kind}", partial(_in_use, plane, kind, part), seconds=30)
 

@@ -1,6 +1,6 @@
 """The fixtures of a real Kubernetes, for every folder of tests.
 
-The control plane needs only its binaries. A node needs root and four Debian packages, which are installed if
+The control plane needs only its binaries. A node needs root and five Debian packages, which are installed if
 possible; otherwise the tests that need a node are skipped, and the summary gives the reason. All fixtures
 last for the whole run; what a test breaks is repaired before the next one.
 """
@@ -33,6 +33,13 @@ _no_node = pytest.StashKey[str]()
 def pytest_configure(config: pytest.Config) -> None:
     """Nothing runs yet."""
     config.stash[_running] = {}
+
+
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """The first test that needs the image builds it. On a busy machine that outlasts the usual limit."""
+    for item in items:
+        if "image_archive" in getattr(item, "fixturenames", ()):
+            item.add_marker(pytest.mark.timeout(3600))
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -20,6 +20,7 @@ from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import encode_result
 
 SIZE, SHA256, RAFT_INDEX = 123_456, "ab" * 32, 4711
+CLUSTER_ID = "5d0f6c1e-7b52-4c7a-9d3e-2a8f41b6c907"
 _TRIGGERS = {"scheduled": Trigger.SCHEDULED, "manual": Trigger.MANUAL, "pre-upgrade": Trigger.PRE_UPGRADE}
 
 Json = dict[str, Any]
@@ -162,6 +163,7 @@ def _success(pod: Mapping[str, Any], fate: Succeeds, started: datetime, finished
         raft_index=RAFT_INDEX,
         raft_term=3,
         server_version="2.4.4",
+        cluster_id=CLUSTER_ID,
         verification=VerifyLevel.HEAD,
         retention=fate.retention,
     )

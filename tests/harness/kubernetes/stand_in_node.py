@@ -24,7 +24,7 @@ from tests.harness.running import Running
 from bao_backup.adapters.kubernetes.api.names import CLUSTER, MANAGED_BY, OURS
 
 SELECTOR = f"{MANAGED_BY}={OURS}"
-#: Seconds between signs of life; a node that gives none for 12 s is lost to the controller manager.
+#: Seconds between signs of life.
 BEAT_EVERY = 2.0
 PAUSE = 0.2
 #: What aiohttp's TLS connections need to end in order.
@@ -106,7 +106,7 @@ class StandInNode(Running):
         self._session = ClientSession(
             self._url,
             connector=TCPConnector(ssl=self._context, limit=0),
-            timeout=ClientTimeout(total=60, sock_connect=5),
+            timeout=ClientTimeout(total=60),
         )
         self._places = asyncio.Semaphore(AT_ONCE)
         if not self._quick:
@@ -161,7 +161,7 @@ class StandInNode(Running):
         while True:
             beat = {"spec": {"renewTime": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")}}
             await self._ask("PATCH", f"{path}/{self.name}", beat)
-            # Once it was called lost, because of a busy machine, only this brings it back.
+            # Once it was called lost, only this brings it back.
             await self._ask(
                 "PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": _ready()}}
             )
@@ -186,8 +186,10 @@ class StandInNode(Running):
 
     async def _events(self, version: str) -> AsyncIterator[Json]:
         path = f"/api/v1/pods?labelSelector={SELECTOR}&watch=true&resourceVersion={version}"
-        timeout = ClientTimeout(total=None, sock_connect=5)
+        timeout = ClientTimeout(total=None)
         async with self._session.get(path, timeout=timeout) as answer:
+            if answer.status != 200:  # an API server that has just started cannot watch yet
+                return
             rest = b""
             async for piece in answer.content.iter_any():
                 *lines, rest = (rest + piece).split(b"\n")
@@ -266,7 +268,7 @@ class StandInNode(Running):
                     return found
                 if answer.status in (404, 409):
                     return {}
-                if answer.status < 500 and answer.status != 429:
+                if answer.status < 500 and answer.status != 429 and b"not yet ready" not in said:
                     raise HarnessError(f"{method} {path}: {answer.status} {said[:300].decode()}")
             await asyncio.sleep(PAUSE)
 

@@ -99,28 +99,25 @@ def write_containerd(places: Places, runc: str, snapshotter: str) -> Path:
 
 
 _CONTAINERD = """
-version = 3
+version = 2
 root = {root}
 state = {state}
 disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.internal.v1.tracing"]
 [grpc]
 address = {socket}
-[plugins."io.containerd.nri.v1.nri"]
-disable = true
-[plugins."io.containerd.cri.v1.images"]
-snapshotter = {snapshotter}
-[plugins."io.containerd.cri.v1.images".pinned_images]
-sandbox = {pause}
-[plugins."io.containerd.cri.v1.runtime"]
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = {pause}
 # Where lowering oom_score_adj is refused no container would start without it.
 restrict_oom_score_adj = true
 netns_mounts_under_state_dir = true
-[plugins."io.containerd.cri.v1.runtime".cni]
-bin_dirs = [{plugins}]
+[plugins."io.containerd.grpc.v1.cri".cni]
+bin_dir = {plugins}
 conf_dir = {network}
-[plugins."io.containerd.cri.v1.runtime".containerd.runtimes.runc]
+[plugins."io.containerd.grpc.v1.cri".containerd]
+snapshotter = {snapshotter}
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-[plugins."io.containerd.cri.v1.runtime".containerd.runtimes.runc.options]
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
 SystemdCgroup = false
 BinaryName = {runc}
 """

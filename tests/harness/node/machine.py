@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import os
-import shutil
-import subprocess
 import sys
 from pathlib import Path
+
+from tests.harness import debian
 
 #: Where Debian puts the plugins of containernetworking-plugins.
 PLUGINS = Path("/usr/lib/cni")
 #: Each Debian package, and what tells that it is there.
 _PACKAGES = {
+    "containerd": "containerd",
     "runc": "runc",
     "iproute2": "ip",
     "containernetworking-plugins": str(PLUGINS / "bridge"),
@@ -19,13 +20,6 @@ _PACKAGES = {
 }
 #: https://man7.org/linux/man-pages/man7/capabilities.7.html
 _CAPABILITIES = {12: "CAP_NET_ADMIN", 21: "CAP_SYS_ADMIN"}
-#: Where root's programs are, which a PATH may leave out.
-PATH = os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin", "/sbin"))
-
-
-def program(name: str) -> str | None:
-    """The path of an installed program; None if there is none."""
-    return shutil.which(name, path=PATH)
 
 
 def missing() -> str:
@@ -46,34 +40,14 @@ def missing() -> str:
 
 
 def provide() -> str:
-    """Install the missing packages if possible; return what is still missing.
-
-    This needs root, as in continuous integration, where Debian's own packages do no harm.
-    """
-    packages = missing_packages()
-    installer = program("apt-get")
-    if not packages or os.geteuid() != 0 or installer is None:
-        return missing()
-    said = ""
-    # The lists of a fresh machine are empty, of an old one stale.
-    for arguments in (["update"], ["install", "--yes", "--no-install-recommends", *packages]):
-        done = subprocess.run(
-            [installer, "--quiet", *arguments],
-            env=os.environ | {"DEBIAN_FRONTEND": "noninteractive"},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        if done.returncode != 0:
-            said = f"; apt-get {arguments[0]} ended with {done.returncode}: {done.stderr.strip()[-300:]}"
-    still = missing()
-    return still + said if still else ""
+    """Install the missing packages if possible; return what is still missing."""
+    why = debian.install(_PACKAGES)
+    return f"{missing()}; {why}" if why else missing()
 
 
 def missing_packages() -> list[str]:
     """The missing Debian packages, detected by their files."""
-    return [package for package, name in _PACKAGES.items() if program(name) is None]
+    return debian.missing_packages(_PACKAGES)
 
 
 def _capabilities() -> int:

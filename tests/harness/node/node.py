@@ -10,7 +10,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.harness import build
+from tests.harness import build, debian
 from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import kubeconfig
 from tests.harness.kubernetes.control_plane import ControlPlane
@@ -22,6 +22,7 @@ from tests.harness.node.files import Places
 from tests.harness.node.network import Network
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess, wait_until
+from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.harness.running import Running
 
 #: As an administrator puts them on each node.
@@ -41,12 +42,12 @@ class Node(Running):
         #: Where its pods reach the host.
         self.address = self.network.address
         self.places = Places(folder, self.network)
+        self._api_for_pods: TcpProxy | None = None
         # Each program finds the next one by the PATH: containerd its shim, the shim runc.
-        binaries = build.binary("containerd-shim-runc-v2").parent
-        self._variables = {"PATH": f"{binaries}:{node_machine.PATH}"}
+        self._variables = {"PATH": debian.PATH}
         self.containerd = ServerProcess(
             "containerd",
-            [build.binary("containerd"), "--config", folder / "containerd.toml"],
+            ["containerd", "--config", folder / "containerd.toml"],
             log=folder / "containerd.log",
             variables=self._variables,
         )
@@ -78,8 +79,10 @@ class Node(Running):
         (self.places.state / node_remains.OWNER).write_text(str(self.folder), encoding="utf-8")
         self.folder.mkdir(parents=True, exist_ok=True)
         self._make_bridge()
+        # An API server listens on one address, which is loopback.
+        self._api_for_pods = TcpProxy(self.control_plane.url, host=self.address, port=self.control_plane.port)
         node_files.write_network(self.places)
-        node_files.write_containerd(self.places, node_machine.program("runc") or "runc", self._snapshotter())
+        node_files.write_containerd(self.places, debian.program("runc") or "runc", self._snapshotter())
         self._configure_kubelet()
         self.containerd.start()
         self.containerd.wait_ready(self._containerd_answers)
@@ -117,6 +120,8 @@ class Node(Running):
         self.kubelet.stop(grace=5)
         node_remains.kill_containers(self.network)
         self.containerd.stop()
+        if self._api_for_pods:
+            self._api_for_pods.stop()
         if (self.places.state / node_remains.OWNER).exists():
             node_remains.clear(self.network)
 
@@ -184,10 +189,10 @@ class Node(Running):
 
     def _ctr(self, *arguments: str) -> str:
         options = ("--address", str(self.places.socket), "--namespace", "k8s.io")
-        return _run([str(build.binary("ctr")), *options, *arguments])
+        return _run([debian.program("ctr") or "ctr", *options, *arguments])
 
     def _ip(self, *arguments: str) -> None:
-        _run([node_machine.program("ip") or "ip", *arguments])
+        _run([debian.program("ip") or "ip", *arguments])
 
 
 def _run(command: list[str]) -> str:

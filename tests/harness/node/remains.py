@@ -14,8 +14,8 @@ import subprocess
 import time
 from pathlib import Path
 
+from tests.harness.debian import program
 from tests.harness.errors import HarnessError
-from tests.harness.node.machine import program
 from tests.harness.node.network import Network
 from tests.harness.process import children_of
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from tests.harness.certificates import LOOPBACK, Authority
 from tests.harness.errors import HarnessError
-from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, Place, RaftNode
+from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, STANDBY, Place, RaftNode
 from tests.harness.openbao.server_program import ServerProgram, of_binary
 from tests.harness.ports import free_ports
 from tests.harness.process import tail, wait_until
@@ -48,11 +48,12 @@ class RaftCluster(Running):
         seal: str = "",
         sockets: Path | None = None,
         demands_certificates: bool = False,
+        raft_multiplier: int = 1,
     ) -> None:
         """Without `authority` and with `tls` it creates its own authority.
 
         Its nodes listen only on `address`: for example a Kubernetes node's, which pods reach.
-        `without_token`: its nodes answer generate-root and rekey without a token, as Vault always does.
+        `without_token`: its nodes answer generate-root and rekey without a token.
         `seal` is the configuration of an automatic seal (see `seals`). `sockets`: a folder in which each node
         also listens on a Unix socket. `demands_certificates`: clients must present a certificate of its
         authority.
@@ -74,6 +75,7 @@ class RaftCluster(Running):
                 seal,
                 demands_certificates,
                 sockets / name if sockets else None,
+                raft_multiplier,
             )
             for name, port, cluster_port in zip(names, ports[:count], ports[count:], strict=True)
         ]
@@ -138,6 +140,12 @@ class RaftCluster(Running):
         for node in reversed(self.nodes):
             node.process.stop(grace=3)
 
+    def rest(self) -> None:
+        """End all nodes at once, until the next `heal`."""
+        for node in self.nodes:
+            if node.process.running:
+                node.process.kill()
+
     def heal(self) -> None:
         """Start and unseal whatever is dead or sealed. It needs no token and writes nothing."""
         for node in self.nodes:
@@ -178,12 +186,24 @@ class RaftCluster(Running):
         return next((node for node in self.nodes if node.process.running and node.health() == ACTIVE), None)
 
     def leader(self) -> RaftNode:
-        """The active node; raises HarnessError if there is none."""
-        found = self.find_leader()
+        """The active node, after an election if need be; raises HarnessError if too few nodes can vote."""
+        found = None
+
+        def is_decided() -> bool:
+            nonlocal found
+            found = self.find_leader()
+            return found is not None or not self._has_quorum()
+
+        wait_until("a leader", is_decided, seconds=30, log=self.nodes[0].process.log)
         if found is None:
             logs = "".join(tail(node.process.log) for node in self.nodes)
             raise HarnessError(f"no node of {self.addresses} leads{logs}")
         return found
+
+    def _has_quorum(self) -> bool:
+        # A node that does not answer may be applying a snapshot.
+        states = [node.health() for node in self.nodes if node.process.running]
+        return 2 * sum(state in (ACTIVE, STANDBY, None) for state in states) > len(self.nodes)
 
     def wait_for_leader(self, seconds: float = 30) -> RaftNode:
         """Wait for an active node, and return it."""

@@ -21,6 +21,8 @@ AUDIENCE = "openbao-internal"
 SUBJECT = "system:serviceaccount:default:backup"
 #: Names the key in tokens and in what the issuer publishes.
 KEY_ID = "the-only-key"
+#: Longer than a run of all tests: a token that expired meanwhile would change a later test's count of tokens.
+TOKEN_TTL = "6h"
 
 
 @dataclass(frozen=True)
@@ -106,7 +108,9 @@ def enable_approle(
 ) -> AppRole:
     """A role of the AppRole method, and a fresh secret id of it."""
     enable(cluster, "approle", mount)
-    cluster.ask("PUT", f"auth/{mount}/role/{role}", {"token_policies": list(policies), "token_ttl": "10m"})
+    cluster.ask(
+        "PUT", f"auth/{mount}/role/{role}", {"token_policies": list(policies), "token_ttl": TOKEN_TTL}
+    )
     role_id = cluster.ask("GET", f"auth/{mount}/role/{role}/role-id")["data"]["role_id"]
     secret_id = cluster.ask("PUT", f"auth/{mount}/role/{role}/secret-id")["data"]["secret_id"]
     return AppRole(role_id, secret_id)
@@ -126,7 +130,7 @@ def enable_userpass(
     settings = {
         "password": password,
         "token_policies": list(policies),
-        "token_ttl": "10m",
+        "token_ttl": TOKEN_TTL,
         "token_type": token_type,
     }
     cluster.ask("PUT", f"auth/{mount}/users/{name}", settings)
@@ -156,12 +160,14 @@ def enable_jwt(
         "bound_audiences": [audience],
         "bound_subject": subject,
         "token_policies": list(policies),
-        "token_ttl": "10m",
+        "token_ttl": TOKEN_TTL,
     }
     cluster.ask("PUT", f"auth/{mount}/role/{role}", settings)
 
 
-def create_token(cluster: RaftCluster, policies: Sequence[str], *, ttl: str = "1h", period: str = "") -> str:
+def create_token(
+    cluster: RaftCluster, policies: Sequence[str], *, ttl: str = "768h", period: str = ""
+) -> str:
     """A token with these policies; with `period` it can be renewed for ever."""
     lives = {"period": period} if period else {"ttl": ttl}
     answer = cluster.ask("PUT", "auth/token/create", {"policies": list(policies), **lives})

@@ -39,6 +39,8 @@ class Place:
     demands_certificate: bool = False
     #: A Unix socket on which it listens as well.
     socket: Path | None = None
+    #: Multiplies Raft's timeouts. With 1, a lost leader is replaced in seconds, and its lease lasts 0.5 s.
+    raft_multiplier: int = 1
 
     @property
     def url(self) -> str:
@@ -82,6 +84,7 @@ class RaftNode:
         lines = [
             "ui = false",
             *self._program.settings,
+            *self._program.access_settings(without_token=self.place.without_token),
             'log_level = "info"',
             f"api_addr = {_text(self.url)}",
             f"cluster_addr = {_text(self.place.cluster_url)}",
@@ -89,11 +92,10 @@ class RaftNode:
             *('listener "tcp" {', *self._listener(hosts), "}"),
             *([f'listener "unix" {{ address = {_text(self.place.socket)} }}'] if self.place.socket else []),
             *('storage "raft" {', f"path = {_text(self.folder / 'data')}", f"node_id = {_text(self.name)}"),
-            # The shortest election timeouts: a lost leader is replaced in seconds.
-            "performance_multiplier = 1",
+            f"performance_multiplier = {self.place.raft_multiplier}",
             # How often a leader looks whether a node that joined may vote; the default is 10 s.
-            'autopilot_reconcile_interval = "500ms"',
-            'autopilot_update_interval = "250ms"',
+            *(['autopilot_reconcile_interval = "500ms"'] if others else []),
+            *(['autopilot_update_interval = "250ms"'] if others else []),
             *(line for other in others for line in self._join(other)),
             "}",
         ]
@@ -133,7 +135,7 @@ class RaftNode:
     def health(self) -> int | None:
         """The status of `sys/health`; None when it does not answer."""
         try:
-            return self.request("GET", "sys/health", timeout=2).status
+            return self.request("GET", "sys/health", timeout=8).status
         except HarnessError:
             return None
 
@@ -159,7 +161,7 @@ class RaftNode:
         return answer.json()
 
     def request(
-        self, method: str, path: str, body: Any = None, *, token: str = "", timeout: float = 30
+        self, method: str, path: str, body: Any = None, *, token: str = "", timeout: float = client.TIMEOUT
     ) -> client.Answer:
         """One request to this very node, whatever its answer's status."""
         return client.request(

@@ -15,7 +15,7 @@ from tests.harness.errors import HarnessError
 #: The programs that tests can ask for, by their names.
 OPENBAO = "openbao 2.7.2"
 OPENBAO_BEFORE = "openbao 2.6.2"
-VAULT = f"vault {build.pinned_version('vault', 'github.com/hashicorp/vault')}"
+VAULT = f"vault {build.PROGRAMS.version_of('vault')}"
 PROGRAMS = (OPENBAO, OPENBAO_BEFORE, VAULT)
 
 
@@ -52,11 +52,17 @@ class ServerProgram:
         # Tests add audit devices by API, which OpenBao allows only when it is told to.
         return ["unsafe_allow_api_audit_creation = true"] if self.is_openbao else ["disable_mlock = true"]
 
+    def access_settings(self, *, without_token: bool) -> list[str]:
+        """The lines at the top level with which Vault answers generate-root and rekey without a token."""
+        if self.is_openbao or not without_token:
+            return []
+        return ['enable_unauthenticated_access = ["generate-root", "rekey"]']
+
     def listener_settings(self, *, without_token: bool) -> list[str]:
         """The listener's settings besides addresses and certificates.
 
-        `without_token`: generate-root and rekey answer without a token. Vault always does that, OpenBao 2.6
-        and later only if it is configured.
+        `without_token`: generate-root and rekey answer without a token. Vault takes that at the top
+        level: see `access_settings`.
         """
         if not (self.is_openbao and without_token):
             return []

@@ -39,6 +39,8 @@ class CallFaultKind(StrEnum):
     DELAY = "delay"  # passed on after `seconds`
     # After the server did it:
     LOSE = "lose"  # reset instead of the answer
+    HANG_UP = "hang up"  # orderly end of the connection instead of the answer
+    FAIL_LATE = "fail late"  # `status` instead of the answer
     WATCH = "watch"  # nothing, but `reached` is set before the answer is passed on
     # In the answer's body, after its fraction `at`:
     RESET = "reset"  # "connection reset by peer"
@@ -76,7 +78,11 @@ class CallFault:
     #: The error code in an S3 answer's body.
     code: str = "InternalError"
     message: str = "as the test wants it"
+    #: JSON that is the answer's whole body, in place of code and message.
+    body: bytes = b""
     seconds: float = 1
+    #: Only calls whose path ends so count.
+    suffix: str = ""
 
     def befalls(self, index: int) -> bool:
         """Whether it applies to the index-th such call."""

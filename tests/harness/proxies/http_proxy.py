@@ -19,7 +19,7 @@ from socketserver import BaseRequestHandler
 from typing import Any
 
 from tests.harness.certificates import Authority
-from tests.harness.client import connect
+from tests.harness.client import TIMEOUT, connect
 from tests.harness.errors import HarnessError
 from tests.harness.proxies.calls import Call, CallFault
 from tests.harness.proxies.relay import ConnectionEnd, Relay, Round, Seen
@@ -101,7 +101,7 @@ class ProxyServer(ThreadingHTTPServer):
         reset = False
         try:
             if self._context:
-                sock.settimeout(10)
+                sock.settimeout(TIMEOUT)
                 sock = self._context.wrap_socket(sock, server_side=True)
                 sock.settimeout(None)
             self._open.add(sock)

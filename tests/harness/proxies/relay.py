@@ -14,6 +14,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import BaseServer
 from typing import Any, Protocol
 
+from tests.harness.process import PatientEvent
 from tests.harness.proxies.calls import IN_BODY, Call, CallFault, CallFaultKind, classify
 
 PIECE = 64 << 10
@@ -21,6 +22,7 @@ PIECE = 64 << 10
 OF_CONNECTION = frozenset(
     {"connection", "keep-alive", "transfer-encoding", "te", "trailer", "upgrade", "expect"}
 )
+_AFTERWARDS = (CallFaultKind.LOSE, CallFaultKind.HANG_UP, CallFaultKind.FAIL_LATE, CallFaultKind.WATCH)
 
 
 @dataclass
@@ -36,18 +38,23 @@ class Seen:
 class Round:
     """The faults that are set together, and how far they have come."""
 
+    #: Whether a connection to the server serves several calls. MinIO resets it after a refused condition.
+    reuses = True
+
     def __init__(self, faults: tuple[CallFault, ...] = ()) -> None:
         self._counts = dict.fromkeys(faults, 0)
         self._lock = threading.Lock()
         self.released = threading.Event()
-        self.reached = threading.Event()
+        self.reached = PatientEvent()
+        #: The whole length of the last body that a fault spoiled.
+        self.length = 0
 
-    def take(self, call: Call) -> CallFault | None:
+    def take(self, call: Call, path: str) -> CallFault | None:
         """Count this call; return the first fault that applies to it."""
         with self._lock:
             befallen = None
             for fault in self._counts:
-                if fault.call in (None, call):
+                if fault.call in (None, call) and path.partition("?")[0].endswith(fault.suffix):
                     self._counts[fault] += 1
                     if befallen is None and fault.befalls(self._counts[fault]):
                         befallen = fault
@@ -81,6 +88,7 @@ class Relay(BaseHTTPRequestHandler):
     """Serves one connection until its end; raises ConnectionEnd if a fault ends it."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # else each body waits 40 ms behind its headers
 
     def __init__(self, proxy: Proxy, sock: socket.socket, address: Any, server: BaseServer) -> None:
         self._proxy = proxy
@@ -99,27 +107,29 @@ class Relay(BaseHTTPRequestHandler):
         turn = self._proxy.round
         seen = Seen(classify(self.command, self.path), self.command, self.path)
         self._proxy.seen.append(seen)
-        fault = turn.take(seen.call)
+        fault = turn.take(seen.call, self.path)
         if fault and fault.kind is CallFaultKind.DROP:
             self._read_body(fault.at)
             turn.reached.set()
             raise ConnectionEnd(reset=True)
         body = self._read_body()
-        if fault and self._befall_request(fault, turn):
-            seen.status = fault.status
+        if fault and self._befall_request(fault, turn, seen):
             return
         if refusal := self._proxy.refuse(seen.call, self.path, dict(self.headers.items())):
-            self._answer_error(refusal)
-            seen.status = refusal.status
+            self._answer_error(refusal, seen)
             return
         try:
             response = self._forward(body)
         except (OSError, HTTPException) as error:
             raise ConnectionEnd(reset=True) from error
-        if fault and fault.kind in (CallFaultKind.LOSE, CallFaultKind.WATCH):
+        if fault and fault.kind in _AFTERWARDS:
             turn.reached.set()
-            if fault.kind is CallFaultKind.LOSE:
-                raise ConnectionEnd(reset=True)
+            if fault.kind is CallFaultKind.FAIL_LATE:
+                response.read()
+                self._answer_error(fault, seen)
+                return
+            if fault.kind is not CallFaultKind.WATCH:
+                raise ConnectionEnd(reset=fault.kind is CallFaultKind.LOSE)
         seen.status = response.status
         self._answer(response, fault if fault and fault.kind in IN_BODY else None, turn)
 
@@ -144,12 +154,12 @@ class Relay(BaseHTTPRequestHandler):
             pass
         return bytes(body)
 
-    def _befall_request(self, fault: CallFault, turn: Round) -> bool:
+    def _befall_request(self, fault: CallFault, turn: Round, seen: Seen) -> bool:
         """Apply faults before the call is forwarded; return whether it is already answered."""
         match fault.kind:
             case CallFaultKind.ANSWER:
                 turn.reached.set()
-                self._answer_error(fault)
+                self._answer_error(fault, seen)
                 return True
             case CallFaultKind.HOLD:
                 turn.reached.set()
@@ -159,8 +169,11 @@ class Relay(BaseHTTPRequestHandler):
                 self._wait(turn.released, fault.seconds)
         return False
 
-    def _answer_error(self, fault: CallFault) -> None:
-        if self.path.startswith("/v1/"):
+    def _answer_error(self, fault: CallFault, seen: Seen) -> None:
+        seen.status = fault.status
+        if fault.body:
+            kind, body = "application/json", fault.body
+        elif self.path.startswith("/v1/"):
             kind, body = "application/json", json.dumps({"errors": [fault.code]}).encode()
         else:
             text = f"<Code>{fault.code}</Code><Message>{fault.message}</Message>"
@@ -176,6 +189,8 @@ class Relay(BaseHTTPRequestHandler):
         if self._upstream is None:
             self._upstream = self._proxy.connect()
         upstream = self._upstream
+        if not self._proxy.round.reuses:
+            upstream.close()  # the next request opens it again
         upstream.putrequest(self.command, self.path, skip_host=True, skip_accept_encoding=True)
         for name, value in self.headers.items():
             # The host stays as the client named it: it is a part of what an S3 client signs.
@@ -228,6 +243,7 @@ class Relay(BaseHTTPRequestHandler):
 
     def _spoil(self, body: bytes, fault: CallFault, turn: Round) -> Iterator[bytes]:
         """The body with the fault in it."""
+        turn.length = len(body)
         place = int(len(body) * fault.at)
         if fault.kind is CallFaultKind.FLIP:
             place = min(place, len(body) - 1)

@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 
 from tests.harness.errors import HarnessError
 from tests.harness.ports import free_ports
+from tests.harness.process import PatientEvent
 from tests.harness.running import Running
 
 #: Small, so that a server notices soon that nobody takes its bytes. Without it, megabytes of a stream
@@ -86,7 +87,7 @@ class TcpProxy(Running):
         self._flowing = threading.Event()
         self._flowing.set()
         self._rates: dict[Way, float] = {}
-        self.reached = threading.Event()
+        self.reached = PatientEvent()
         #: How many connections there were.
         self.connections = 0
         #: How many bytes were passed each way.
@@ -109,7 +110,7 @@ class TcpProxy(Running):
             self._released.set()
             self._faults = {fault: fault.times for fault in faults}
             self._released = threading.Event()
-            self.reached = threading.Event()
+            self.reached = PatientEvent()
 
     def release(self) -> None:
         """Let stalled connections continue."""

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from urllib.parse import parse_qs, urlsplit
 
-from tests.harness.http_server import HttpRequest, HttpResponse
+from tests.harness.http_server import HttpRequest, HttpResponse, json_response
 from tests.harness.storage.identities import Service
 
 TENANT = "11111111-2222-3333-4444-555555555555"
@@ -60,7 +60,9 @@ class Entra(Service):
 
     def answer(self, asked: HttpRequest) -> HttpResponse:
         form = {name: values[0] for name, values in parse_qs(asked.text).items()}
-        if (asked.method, asked.target) != ("POST", self.PATH):
+        if (asked.method, asked.path) == ("GET", f"/{TENANT}/v2.0/.well-known/openid-configuration"):
+            return json_response(200, self._endpoints())
+        if (asked.method, asked.path) != ("POST", self.PATH):
             return refused("invalid_request", "AADSTS90002: Tenant not found.")
         if form.get("grant_type") != "client_credentials" or form.get("scope") != self._scope:
             return refused("invalid_scope", "AADSTS1002012: The scope is not valid.")
@@ -71,7 +73,14 @@ class Entra(Service):
         if not by_secret and not (by_token and self._trusts(form.get("client_assertion", ""))):
             return refused("invalid_client", f"AADSTS7000215: Invalid: {form.get('client_secret')}", 401)
         given = {"token_type": "Bearer", "expires_in": 3599, "access_token": self._issue()}
-        return HttpResponse(200, json.dumps(given))
+        return json_response(200, given)
+
+    def _endpoints(self) -> dict[str, str]:
+        return {
+            "issuer": f"{self.url}/{TENANT}/v2.0",
+            "authorization_endpoint": f"{self.url}/{TENANT}/oauth2/v2.0/authorize",
+            "token_endpoint": self.url + self.PATH,
+        }
 
 
 class Machine(Service):
@@ -118,9 +127,9 @@ class Machine(Service):
         seconds = self._lives[min(len(self.asked), len(self._lives)) - 1]
         ends = str(int(time.time()) + seconds)
         given = {"access_token": self._issue(seconds), "expires_on": ends, "resource": self._resource}
-        return HttpResponse(200, json.dumps(given))
+        return json_response(200, given if self._header else {**given, "expires_in": str(seconds)})
 
 
 def refused(code: str, text: str, status: int = 400) -> HttpResponse:
     """How both refuse."""
-    return HttpResponse(status, json.dumps({"error": code, "error_description": text, "correlation_id": "1"}))
+    return json_response(status, {"error": code, "error_description": text, "correlation_id": "1"})

@@ -19,15 +19,14 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
-from tests.harness.http_server import HttpRequest, HttpResponse
+from tests.harness.http_server import HttpRequest, HttpResponse, json_response
 from tests.harness.storage.identities import Service
 
 AUDIENCE = "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/pool/providers/cluster"
 EMAIL = "backup@project.iam.gserviceaccount.com"
 SUBJECT_TYPE = "urn:ietf:params:oauth:token-type:jwt"
 AMAZON_TYPE = "urn:ietf:params:aws:token-type:aws4_request"
-METADATA = "/computeMetadata/v1/instance/service-accounts/default/token"
-IDENTITY = "/computeMetadata/v1/instance/service-accounts/default/identity"
+ACCOUNTS = "/computeMetadata/v1/instance/service-accounts/"
 _AUTHORIZATION = re.compile(
     r"AWS4-HMAC-SHA256 Credential=([^/]+)/(\d{8})/([^/]+)/sts/aws4_request, SignedHeaders=([^,]+),"
     r" Signature=([0-9a-f]{64})"
@@ -85,6 +84,8 @@ class GoogleMetadata(Service):
         super().__init__()
         self._identify = identify
         self._lives = lives or (3599,)
+        #: The requests that got an access token.
+        self.issued: list[HttpRequest] = []
 
     @property
     def host(self) -> str:
@@ -94,14 +95,20 @@ class GoogleMetadata(Service):
     def answer(self, asked: HttpRequest) -> HttpResponse:
         if asked.headers.get("metadata-flavor") != "Google" or "x-forwarded-for" in asked.headers:
             return HttpResponse(403)
-        if asked.method == "GET" and asked.path == IDENTITY and asked.query.get("format") == "full":
-            return HttpResponse(200, self._identify(asked.query["audience"]))
-        if asked.method != "GET" or asked.path != METADATA:
+        account, _, wanted = unquote(asked.path).removeprefix(ACCOUNTS).partition("/")
+        if asked.method != "GET" or account not in ("default", EMAIL):
             return HttpResponse(404)
-        number = len(self.asked)
+        if not wanted and asked.query.get("recursive") == "true":
+            return json_response(200, {"aliases": ["default"], "email": EMAIL, "scopes": []})
+        if wanted == "identity" and asked.query.get("format") == "full":
+            return HttpResponse(200, self._identify(asked.query["audience"]))
+        if wanted != "token":
+            return HttpResponse(404)
+        self.issued.append(asked)
+        number = len(self.issued)
         seconds = self._lives[min(number, len(self._lives)) - 1]
         given = {"access_token": f"ya29.hush-{number}", "expires_in": seconds, "token_type": "Bearer"}
-        return HttpResponse(200, json.dumps(given))
+        return json_response(200, given)
 
 
 class TokenExchange(Service):
@@ -163,7 +170,7 @@ class Caller(NamedTuple):
     region: str
 
 
-def signed_caller(token: str, secrets: Mapping[str, str], at: datetime) -> Caller | None:
+def signed_caller(token: str, secrets: Mapping[str, str]) -> Caller | None:
     """The signer of a GetCallerIdentity request, as Google has AWS verify the token.
 
     None if it is not such a request, is not signed with one of these keys, or is for another audience or
@@ -179,7 +186,8 @@ def signed_caller(token: str, secrets: Mapping[str, str], at: datetime) -> Calle
     right = url.netloc == f"sts.{region}.amazonaws.com" and headers["host"] == url.netloc
     right = right and url.query == "Action=GetCallerIdentity&Version=2011-06-15"
     right = right and headers.get("x-goog-cloud-target-resource") == AUDIENCE and key in secrets
-    right = right and headers["x-amz-date"] == at.strftime("%Y%m%dT%H%M%SZ") and names == ";".join(headers)
+    age = datetime.now(UTC) - datetime.fromisoformat(headers["x-amz-date"])
+    right = right and abs(age) < timedelta(minutes=15) and {"host", "x-amz-date"} <= set(names.split(";"))
     if not right:
         return None
     lines = "".join(f"{name}:{headers[name]}\n" for name in names.split(";"))

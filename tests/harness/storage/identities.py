@@ -36,7 +36,9 @@ class Temporary:
     @property
     def expiration(self) -> str:
         """When they end, if they are given now."""
-        return (datetime.now(UTC) + timedelta(seconds=self.seconds)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        # The services give whole seconds, which is too coarse for the shortest lives in tests.
+        fraction = ".%f" if self.seconds < 60 else ""
+        return (datetime.now(UTC) + timedelta(seconds=self.seconds)).strftime(f"%Y-%m-%dT%H:%M:%S{fraction}Z")
 
 
 Issue = Callable[[], Temporary]
@@ -84,8 +86,8 @@ class InstanceMetadata(Service):
 
     def _data(self, path: str) -> HttpResponse:
         folder = "/latest/meta-data/iam/security-credentials/"
-        if path == "/latest/meta-data/placement/region":
-            return HttpResponse(200, self._region)
+        if path == "/latest/meta-data/placement/availability-zone/":
+            return HttpResponse(200, f"{self._region}a")
         if path == folder:
             return HttpResponse(200, self._role) if self._role else HttpResponse(404)
         if path == folder + self._role and self._role:

@@ -103,6 +103,7 @@ class Minio(Running):
                 "MINIO_ROOT_USER": ROOT.access_key,
                 "MINIO_ROOT_PASSWORD": ROOT.secret_key,
                 "MINIO_BROWSER": "off",
+                "MINIO_UPDATE": "off",
                 "HOME": str(folder),
                 **({"MINIO_SITE_REGION": region} if region else {}),
                 **({"MINIO_DOMAIN": domain} if domain else {}),

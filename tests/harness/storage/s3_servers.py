@@ -28,10 +28,8 @@ class S3Program(NamedTuple):
     """How a server is started: by its binary, the folder for its files and its port."""
 
     command: Callable[[Path, Path, int], Words]
-    #: What the harness installs it with; empty: what has the server's name.
-    target: str = ""
-    #: The binary, if that is a folder.
-    member: str = ""
+    #: Its name for `build.binary`, if that is not the server's.
+    binary: str = ""
     #: Whether the target is a folder of Python packages.
     is_python: bool = False
     #: Called once the server runs, until it succeeds: raises HarnessError while the server starts.
@@ -117,8 +115,8 @@ S3_PROGRAMS = {
     "moto": S3Program(_moto, is_python=True),
     "rclone": S3Program(_rclone),
     "versitygw": S3Program(_versitygw),
-    "garage": S3Program(_garage, "programs", "bin/garage", set_up=_set_up_garage),
-    "seaweedfs": S3Program(_seaweedfs, "programs", "bin/weed"),
+    "garage": S3Program(_garage, set_up=_set_up_garage),
+    "seaweedfs": S3Program(_seaweedfs, "weed"),
 }
 
 
@@ -128,7 +126,7 @@ class S3Server(Running):
     def __init__(self, name: str, folder: Path, target: Path) -> None:
         """`name` is one of `S3_PROGRAMS`, and `target` is what the harness built for it."""
         self._program = S3_PROGRAMS[name]
-        self._binary = target / self._program.member if self._program.member else target
+        self._binary = target
         self._folder = folder
         port = free_ports(1)[0]
         self.url = f"http://127.0.0.1:{port}"

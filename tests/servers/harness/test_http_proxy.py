@@ -132,7 +132,7 @@ def test_hold(store: S3, store_proxy: FaultyProxy, minio: Minio, bucket: str) ->
         assert store_proxy.reached.wait(5)
         assert minio.root.keys_in(bucket) == []
         store_proxy.release()
-        upload.result(5)
+        upload.result()
     assert minio.root.keys_in(bucket) == ["key"]
 
 
@@ -179,10 +179,11 @@ def vault_proxy(openbao: RaftCluster, authority: Authority) -> Iterator[FaultyPr
 class Received:
     """The data that a client receives of a snapshot, and how it ends."""
 
-    def __init__(self, proxy: FaultyProxy, openbao: RaftCluster, timeout: float = 10) -> None:
+    def __init__(self, proxy: FaultyProxy, openbao: RaftCluster, silence: float = client.TIMEOUT) -> None:
+        """`silence`: how long it waits for more of the body."""
         self.body = bytearray()
         self.error: Exception | None = None
-        connection = client.connect(proxy.url, openbao.leader().context, timeout)
+        connection = client.connect(proxy.url, openbao.leader().context)
         try:
             connection.request(
                 "GET", "/v1/sys/storage/raft/snapshot", headers={"X-Vault-Token": openbao.root_token}
@@ -192,6 +193,7 @@ class Received:
             self.chunked = response.chunked
             while piece := response.read1(4096):
                 self.body += piece
+                connection.sock.settimeout(silence)
         except (OSError, HTTPException) as error:
             self.error = error
         finally:
@@ -234,17 +236,15 @@ def test_cut(
     error: type[Exception] | tuple[type[Exception], ...] | None,
 ) -> None:
     """A snapshot is cut at a fraction of its bytes, by a reset or an orderly end of connection or body."""
-    whole = len(Received(vault_proxy, openbao).body)
     vault_proxy.set(CallFault(kind, Call.SNAPSHOT, at=at))
     received = Received(vault_proxy, openbao)
     assert vault_proxy.reached.is_set()
     assert received.error is None if error is None else isinstance(received.error, error)
-    # A reset throws away what the client has not read yet. Two snapshots differ by a few bytes.
-    expected = whole * at
+    expected = int(vault_proxy.round.length * at)
     assert not is_whole(received.body)
-    assert len(received.body) <= expected + 200
-    if kind is not CallFaultKind.RESET:
-        assert len(received.body) >= expected - 200
+    assert len(received.body) <= expected
+    if kind is not CallFaultKind.RESET:  # a reset throws away what the client has not read yet
+        assert len(received.body) == expected
     assert Received(vault_proxy, openbao).error is None
 
 
@@ -252,7 +252,7 @@ def test_cut(
 def test_stall(vault_proxy: FaultyProxy, openbao: RaftCluster) -> None:
     """A stalled snapshot sends nothing until the client gives up."""
     vault_proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.5))
-    received = Received(vault_proxy, openbao, timeout=0.5)
+    received = Received(vault_proxy, openbao, silence=0.5)
     assert isinstance(received.error, TimeoutError)
     assert len(received.body) > 100
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from tests.harness.errors import HarnessError
 from tests.harness.ports import free_ports
-from tests.harness.process import ServerProcess, complete_lines, wait_until
+from tests.harness.process import ServerProcess, children_of, complete_lines, wait_until
 
 FOREVER = "import time\nprint('up', flush=True)\ntime.sleep(600)"
 STUBBORN = f"import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n{FOREVER}"
@@ -33,7 +33,7 @@ def is_there(pid: int) -> bool:
     """Whether a process of that pid runs, and is not only waited for."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
-    except FileNotFoundError:
+    except (FileNotFoundError, ProcessLookupError):
         return False
 
 
@@ -62,7 +62,7 @@ def test_never_ready(tmp_path: Path) -> None:
     """A server that is never ready is reported after the deadline, with the end of its log."""
     with python(FOREVER, tmp_path) as process:
         wait_until("the program", lambda: is_up(process), seconds=10)
-        with pytest.raises(HarnessError, match=r"not within 0.2 s(.|\n)*up"):
+        with pytest.raises(HarnessError, match=r"not within 0.8 s(.|\n)*up"):
             process.wait_ready(lambda: False, seconds=0.2)
 
 
@@ -78,12 +78,12 @@ def test_stubborn(tmp_path: Path) -> None:
 
 def test_children_end(tmp_path: Path) -> None:
     """A server's child processes end with it."""
-    code = "import subprocess, sys, time\n"
-    code += f"print(subprocess.Popen([sys.executable, '-c', {FOREVER!r}]).pid, flush=True)\ntime.sleep(600)"
+    code = "import subprocess, sys\n"
+    code += f"subprocess.Popen([sys.executable, '-c', {FOREVER!r}]).wait()"
     process = python(code, tmp_path)
     process.start()
     process.wait_ready(lambda: is_up(process), seconds=10)
-    child = int(process.log.read_text().split()[0])
+    [child] = children_of(process.pid)
     assert is_there(child)
     process.kill()
     wait_until("the child to end", lambda: not is_there(child), seconds=5)

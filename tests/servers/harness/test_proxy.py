@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 from tests.harness.ports import free_ports
-from tests.harness.process import wait_until
+from tests.harness.process import PatientEvent, wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy, Way
 
 CONTENT = hashlib.shake_256(b"content").digest(4 << 20)
@@ -23,7 +23,7 @@ class Source:
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.url = f"tcp://127.0.0.1:{self.listener.getsockname()[1]}"
         self.received = 0
-        self.broken = threading.Event()
+        self.broken = PatientEvent()
         threading.Thread(target=self._serve, daemon=True).start()
 
     def _serve(self) -> None:
@@ -61,7 +61,7 @@ def proxy(source: Source) -> Iterator[TcpProxy]:
         yield proxy
 
 
-def connect(proxy: TcpProxy, timeout: float = 10) -> socket.socket:
+def connect(proxy: TcpProxy, timeout: float = 60) -> socket.socket:
     """A client's connection to the proxy."""
     return socket.create_connection(("127.0.0.1", proxy.port), timeout)
 

@@ -1,0 +1,133 @@
+"""Real Chromium, driven over the pipes of its DevTools protocol. It resolves no name but loopback."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import select
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from tests.harness.debian import require
+from tests.harness.errors import HarnessError
+
+DESKTOP, PHONE = 1200, 375
+#: Seconds until an answer, also on a busy machine.
+PATIENCE = 120
+_FLAGS = (
+    *("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--hide-scrollbars"),
+    *("--disable-background-networking", "--disable-component-update", "--disable-sync"),
+    *("--no-proxy-server", "--disable-dev-shm-usage", "--remote-debugging-pipe"),
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+)
+_KEYS = {"Tab": {"windowsVirtualKeyCode": 9}, "Enter": {"windowsVirtualKeyCode": 13, "text": "\r"}}
+
+
+class Tab:
+    """The browser's one tab.
+
+    Attributes:
+        events: what the browser reported since the last `open`.
+    """
+
+    def __init__(self, process: subprocess.Popen[bytes]) -> None:
+        self._process = process
+        self._received = b""
+        self._count = 0
+        self._session: dict[str, str] = {}
+        self.events: list[dict[str, Any]] = []
+        target = self.call("Target.createTarget", url="about:blank")
+        self._session = self.call("Target.attachToTarget", flatten=True, **target)
+        for domain in ("Page", "Network", "Log"):
+            self.call(f"{domain}.enable")
+
+    def call(self, method: str, **parameters: Any) -> dict[str, Any]:
+        """The result of a command of the protocol."""
+        self._count += 1
+        message = {"id": self._count, "method": method, "params": parameters, **self._session}
+        self._process.stdin.write(json.dumps(message).encode() + b"\0")
+        self._process.stdin.flush()
+        while (answer := self._read()).get("id") != self._count:
+            pass
+        if "error" in answer:
+            raise HarnessError(f"Chromium refused {method}: {answer['error']}")
+        return answer["result"]
+
+    def open(self, url: str, *, width: int = DESKTOP, dark: bool = False) -> None:
+        """Load a page."""
+        screen = {"width": width, "height": 200, "deviceScaleFactor": 1, "mobile": False}
+        self.call("Emulation.setDeviceMetricsOverride", **screen)
+        scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
+        self.call("Emulation.setEmulatedMedia", features=[scheme])
+        with self.loading():
+            if error := self.call("Page.navigate", url=url).get("errorText"):
+                raise HarnessError(f"Chromium could not open {url}: {error}")
+
+    @contextmanager
+    def loading(self) -> Iterator[None]:
+        """Wait for the page that is requested inside."""
+        self.events.clear()
+        yield
+        while not self.reported("Page.loadEventFired"):
+            self._read()
+
+    def reported(self, method: str) -> list[dict[str, Any]]:
+        """The events of this kind."""
+        return [each["params"] for each in self.events if each["method"] == method]
+
+    def value(self, expression: str) -> Any:
+        """The value of a JavaScript expression. The page's policy does not apply to it."""
+        answer = self.call("Runtime.evaluate", expression=expression, returnByValue=True)
+        if "exceptionDetails" in answer:
+            raise HarnessError(f"{expression}: {answer['result']}")
+        return answer["result"].get("value")
+
+    def texts(self, selector: str) -> list[str]:
+        """The text of each element that matches, with white space folded."""
+        found = self.value(f"[...document.querySelectorAll({json.dumps(selector)})].map(e => e.textContent)")
+        return [" ".join(text.split()) for text in found]
+
+    def press(self, key: str) -> None:
+        """Press Tab or Enter."""
+        for kind in ("keyDown", "keyUp"):
+            self.call("Input.dispatchKeyEvent", type=kind, key=key, **_KEYS[key])
+
+    def photograph(self, picture: Path, most: int = 10_000) -> None:
+        """Save the page, up to a height."""
+        size = self.call("Page.getLayoutMetrics")["cssContentSize"]
+        clip = size | {"height": min(size["height"], most), "scale": 1}
+        taken = self.call("Page.captureScreenshot", clip=clip, captureBeyondViewport=True)
+        picture.write_bytes(base64.b64decode(taken["data"]))
+
+    def _read(self) -> dict[str, Any]:
+        pipe = self._process.stdout.fileno()
+        while b"\0" not in self._received:
+            chunk = os.read(pipe, 1 << 20) if select.select([pipe], [], [], PATIENCE)[0] else b""
+            if not chunk:
+                raise HarnessError(f"Chromium does not answer; its exit code is {self._process.poll()}")
+            self._received += chunk
+        text, _, self._received = self._received.partition(b"\0")
+        message = json.loads(text)
+        if "method" in message:
+            self.events.append(message)
+        return message
+
+
+@contextmanager
+def chromium() -> Iterator[Tab]:
+    """A browser with an empty profile."""
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
+        command = [require("chromium", "chromium"), *_FLAGS, f"--user-data-dir={profile}"]
+        command += ["--no-sandbox"] if os.geteuid() == 0 else []  # it does not start as root otherwise
+        # It expects the pipes as the descriptors 3 and 4.
+        shell = ["sh", "-c", 'exec "$@" 3<&0 4>&1 </dev/null >/dev/null 2>&1', "sh", *command]
+        with subprocess.Popen(shell, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            try:
+                yield Tab(process)
+            finally:
+                process.terminate()

@@ -1,0 +1,122 @@
+"""The snapshot of a lived-in cluster of each product: every feature is on, and the keys were replaced."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import pytest
+from tests.harness.certificates import Authority
+from tests.harness.openbao import features
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+
+SHARES, THRESHOLD = 5, 3
+_SEAL = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
+
+
+@dataclass(frozen=True)
+class LivedIn:
+    """A snapshot, and what opens it. Its server is stopped."""
+
+    #: As `program` takes it.
+    server: str
+    snapshot: Path
+    #: All five unseal keys in base64. Three are needed.
+    keys: list[str] = field(repr=False)
+    root_token: str = field(repr=False)
+    #: Options with all five keys.
+    options: tuple[str, ...]
+    #: Options with the keys of the sealed namespace `tenant`. Empty for Vault, which has no namespaces.
+    namespace_options: tuple[str, ...]
+    #: Path -> fields of its KV secrets. OpenBao also has `secret/app` in the namespaces `team` and `tenant`.
+    secrets: Mapping[str, Mapping[str, Any]] = field(default_factory=lambda: features.SECRETS)
+
+
+@pytest.fixture(scope="session")
+def lived_in_of(servers_folder: Path, authority: Authority) -> Callable[[str], LivedIn]:
+    """Returns the lived-in snapshot of a program by its name. Each is made once."""
+    made: dict[str, LivedIn] = {}
+
+    def give(name: str) -> LivedIn:
+        if name not in made:
+            folder = servers_folder / f"lived-in-{name.replace(' ', '-')}"
+            with RaftCluster(folder, program(name), authority=authority, without_token=True) as cluster:
+                made[name] = _live_in(cluster)
+        return made[name]
+
+    return give
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def lived_in(request: pytest.FixtureRequest, lived_in_of: Callable[[str], LivedIn]) -> LivedIn:
+    """The lived-in snapshot of OpenBao, and that of Vault."""
+    return lived_in_of(request.param)
+
+
+def _live_in(cluster: RaftCluster) -> LivedIn:
+    features.add_kv(cluster)
+    features.add_engines(cluster)
+    features.add_logins(cluster)
+    features.add_identity(cluster)
+    namespace_options: tuple[str, ...] = ()
+    if cluster.program.is_openbao:
+        namespace_options = _add_namespaces(cluster)
+    else:
+        features.add_vault_features(cluster)
+    features.add_system(cluster)
+    keys = _rekey_with_backup(cluster)
+    snapshot, file = cluster.folder / "backup.snap", cluster.folder / "keys"
+    file.write_text("\n".join(keys))
+    cluster.command("operator", "raft", "snapshot", "save", str(snapshot))
+    options = ("--unseal-keys", str(file))
+    return LivedIn(cluster.program.name, snapshot, keys, cluster.root_token, options, namespace_options)
+
+
+def _add_namespaces(cluster: RaftCluster) -> tuple[str, ...]:
+    """An ordinary namespace with a child, and one with its own seal. Returns the options with its keys."""
+    cluster.ask("PUT", "sys/namespaces/team", {})
+    cluster.ask("PUT", "team/sys/namespaces/sub", {})
+    shares = cluster.ask("PUT", "sys/namespaces/tenant", {"seal": _SEAL})["data"]["key_shares"]
+    for share in shares[:2]:
+        cluster.ask("PUT", "sys/namespaces/tenant/unseal", {"key": share})
+    for name in ("team", "tenant"):
+        cluster.ask("PUT", f"{name}/sys/mounts/secret", {"type": "kv"})
+        cluster.ask("PUT", f"{name}/secret/app", {"namespace": name})
+        cluster.ask("PUT", f"{name}/sys/auth/userpass", {"type": "userpass"})
+    file = cluster.folder / "tenant-keys"
+    file.write_text("\n".join(shares))
+    return ("--namespace-keys", f"tenant={file}")
+
+
+def _rekey_with_backup(cluster: RaftCluster) -> list[str]:
+    """Replace the unseal keys. The server keeps a copy of the new ones, encrypted for a PGP key."""
+    with _gpg() as gpg:
+        gpg("--quick-generate-key", "holder@example.test", "rsa2048", "sign,cert,encr", "never")
+        public = b64encode(gpg("--export")).decode()
+        wanted = {"secret_shares": SHARES, "secret_threshold": THRESHOLD, "pgp_keys": [public] * SHARES}
+        begun = cluster.ask("PUT", "sys/rekey/init", {**wanted, "backup": True})
+        done = cluster.ask("PUT", "sys/rekey/update", {"key": cluster.unseal_key, "nonce": begun["nonce"]})
+        in_hex = [gpg("--decrypt", given=b64decode(key)).decode() for key in done["keys_base64"]]
+    return [b64encode(bytes.fromhex(key)).decode() for key in in_hex]
+
+
+@contextmanager
+def _gpg() -> Iterator[Callable[..., bytes]]:
+    """Runs gpg with an empty keyring. The folder's path is short, since the agent's socket is in it."""
+    with tempfile.TemporaryDirectory(prefix="g-", dir="/tmp") as home:
+
+        def run(*arguments: str, given: bytes = b"") -> bytes:
+            command = ["gpg", "--homedir", home, "--batch", "--pinentry-mode", "loopback", "--passphrase", ""]
+            return subprocess.run([*command, *arguments], input=given, check=True, capture_output=True).stdout
+
+        try:
+            yield run
+        finally:
+            subprocess.run(["gpgconf", "--homedir", home, "--kill", "gpg-agent"], check=True)

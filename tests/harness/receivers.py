@@ -1,0 +1,90 @@
+"""Receivers of notifications on loopback: a webhook, and a real SMTP server."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from email import message_from_bytes, policy
+
+from aiosmtpd.smtp import SMTP
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.running import Running
+
+#: Part of every URL. It must appear in no log, error or page.
+SECRET = "s3cr3t-of-the-url"
+
+
+class Hook(HttpServer):
+    """Answers each request with `status`; with None it hangs until it is stopped.
+
+    A request whose sender was killed in the middle is not accepted.
+    """
+
+    def __init__(self, status=200):
+        self.status, self.accepted = status, []
+        self._stopped = threading.Event()
+        super().__init__(self._take)
+        self.address = f"{self.url}/{SECRET}"
+
+    def _take(self, request):
+        status = self.status
+        if status is None:
+            self._stopped.wait()
+        elif status == 200 and len(request.body) == int(request.headers.get("content-length", 0)):
+            self.accepted.append(request)
+        return HttpResponse(status or 500, request.target, {"Location": "/elsewhere"})
+
+    def stop(self):
+        """End the requests that hang, too."""
+        self._stopped.set()
+        super().stop()
+
+    def told(self):
+        """State, code and cluster of each finding in the accepted messages."""
+        found = (each for request in self.accepted for each in json.loads(request.body)["data"]["findings"])
+        return [(each["state"], each["code"], each["cluster"]) for each in found]
+
+
+class Mailbox(Running):
+    """An SMTP server. `status` is as that of `Hook`."""
+
+    def __init__(self, status=200):
+        self.status, self.accepted = status, []
+        self._ready = threading.Event()
+        self._thread = threading.Thread(target=lambda: asyncio.run(self._serve()), daemon=True)
+        self._thread.start()
+        self._ready.wait()
+        self.address = f"mailto://127.0.0.1:{self.port}?from={SECRET}@example.com&to=ops@example.com"
+
+    async def _serve(self):
+        self._loop, self._stopped, sessions = asyncio.get_running_loop(), asyncio.Event(), []
+
+        def session():
+            sessions.append(SMTP(self, hostname="localhost"))
+            return sessions[-1]
+
+        server = await self._loop.create_server(session, "127.0.0.1", 0)
+        self.port = server.sockets[0].getsockname()[1]
+        self._ready.set()
+        await self._stopped.wait()
+        server.close()
+        for each in sessions:
+            if each.transport:
+                each.transport.abort()
+        await asyncio.sleep(0)
+
+    async def handle_DATA(self, _server, _session, envelope):  # noqa: N802 - the library's name
+        """Keep or refuse a mail."""
+        if self.status is None:
+            await self._stopped.wait()
+        if self.status != 200:
+            return f"554 no mail from {envelope.mail_from}"
+        self.accepted.append(message_from_bytes(envelope.content, policy=policy.default))
+        return "250 OK"
+
+    def stop(self):
+        """End all sessions."""
+        if self._thread.is_alive():
+            self._loop.call_soon_threadsafe(self._stopped.set)
+            self._thread.join()
