@@ -8,10 +8,12 @@ import ssl
 import struct
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from tests.harness.process import wait_until
 from tests.harness.running import Running
 
 HEALTHY = b'{"initialized":true,"sealed":false,"standby":false,"version":"2.4.4"}'
@@ -90,6 +92,24 @@ class ScriptedServer(Running):
     def posted(self) -> list[Seen]:
         """The requests that were to change something."""
         return [each for each in self.seen if each.method != "GET"]
+
+    @property
+    def calls(self) -> list[Seen]:
+        """The requests, without those that only ask which node answers."""
+        return [each for each in self.seen if each.path not in ("/v1/sys/health", "/v1/sys/leader")]
+
+    @contextlib.contextmanager
+    def when_called(self, act: Callable[[], None]) -> Iterator[None]:
+        """Do that in another thread, as soon as one of `calls` has come."""
+
+        def wait_and_act() -> None:
+            wait_until("a call", lambda: bool(self.calls), seconds=15)
+            act()
+
+        with ThreadPoolExecutor(1) as pool:
+            done = pool.submit(wait_and_act)
+            yield
+            done.result()
 
     def _accept(self) -> None:
         with contextlib.suppress(OSError):

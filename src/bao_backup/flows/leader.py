@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
 from math import inf
 
+from bao_backup.core.errors.base import DeadlineError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.values import Value
@@ -27,8 +29,14 @@ class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
     refused_wait: float = inf
 
 
+def pause_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
+    """Wait before a refused request is repeated. Raises InterruptedRunError if the run must end."""
+    context.reporter.report(f"{why}; trying again in {seconds:g} s")
+    context.cancellation.wait(seconds)
+
+
 def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) -> Leader:
-    """Ask the servers until there is a leader.
+    """Ask the servers until there is a leader. From here on, `bao` waits for rate limits within this run.
 
     Each new reason to wait is reported once. Shortly before the run's deadline, the wait ends with the
     servers' last answers.
@@ -36,6 +44,7 @@ def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) ->
     Raises LeaderError after the wait, or at once if waiting does not help.
     """
     clock, cancellation, reporter = context
+    bao.set_pause(partial(pause_for_rate_limit, context))
     begun = clock.monotonic()
     reported = ""
     while True:
@@ -56,7 +65,10 @@ def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) ->
             if error.why != reported:
                 reporter.report(f"waiting for a leader: {error.why} (up to {allowed:g} s{more})")
                 reported = error.why
-            cancellation.wait(nap)
+            try:
+                cancellation.wait(nap)
+            except DeadlineError:  # a pause may last longer than it should
+                raise error from None
         else:
             reporter.report(f"the leader is {leader.address}, version {leader.version or 'unknown'}")
             return leader

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Protocol
 
+from bao_backup.core.schedule.expiry import Lifetimes
+from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.server.nodes import Leader, Node
+from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
 
@@ -27,8 +30,38 @@ class SnapshotStream(Protocol):
         ...
 
 
+class CheckedSnapshot(SnapshotStream, Protocol):
+    """A snapshot with the leader's data. Before its first chunk, it may raise what `Bao.snapshot` raises."""
+
+    #: The Raft index that it is not behind, or why that could not be learned.
+    leader_check: LeaderCheck
+    #: How many snapshots of other nodes were dropped before its first chunk.
+    dropped: int
+
+
 class Bao(Protocol):
     """One OpenBao or Vault cluster, and at most one login to it. Its token never leaves the adapter."""
+
+    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+        """Set how calls wait for a rate limit: it gets seconds and the reason, and may raise to end a call.
+
+        Every call but `restore` is repeated after such a refusal, and raises ServerThrottledError in the end.
+        """
+        ...
+
+    def route(self, leader: Leader) -> Route:
+        """Whether the leader's address is one node or a load balancer. Needs no login.
+
+        Raises LeaderLostError, or ServerAddressError if several clusters answer there.
+        """
+        ...
+
+    def prefer(self, address: str) -> None:
+        """Make this the first of the addresses. A new one is added, and may get the token from now on.
+
+        Raises ConfigurationError if it is invalid, or plain HTTP that is not allowed.
+        """
+        ...
 
     def find_leader(self) -> Leader:
         """Ask every address once for `sys/health`, and return the active node.
@@ -46,10 +79,10 @@ class Bao(Protocol):
         """
         ...
 
-    def snapshot(self, leader: Leader) -> SnapshotStream:
-        """Begin a snapshot. Returns after the status 200.
+    def snapshot(self, leader: Leader) -> CheckedSnapshot:
+        """Begin a snapshot that is not behind the leader, unless `leader.standby`. Returns after the 200.
 
-        Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError or SnapshotError.
+        Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError, WrongNodeError or SnapshotError.
         """
         ...
 
@@ -62,6 +95,13 @@ class Bao(Protocol):
 
     def revoke(self, leader: Leader) -> None:
         """Revoke the token if `login` obtained it (a configured token stays). Raises LoginError."""
+        ...
+
+    def lifetimes(self) -> Lifetimes:
+        """When the certificates of the calls so far end, and after `revoke` a configured token.
+
+        Sends nothing, and never raises.
+        """
         ...
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:

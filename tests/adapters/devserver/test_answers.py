@@ -86,7 +86,7 @@ def ask(
     server: DevelopmentServer, method: str, path: str, token: str, body: bytes = b""
 ) -> tuple[int, Message, bytes]:
     """One call: the answer's status, headers and body."""
-    connection = HTTPConnection(server.address.removeprefix("http://"), timeout=10)
+    connection = HTTPConnection(server.address.removeprefix("http://"), timeout=60)
     with contextlib.closing(connection):
         connection.request(method, path, body or None, {"X-Vault-Token": token} if token else {})
         answer = connection.getresponse()

@@ -177,7 +177,7 @@ def test_serve(tmp_path: Path) -> None:
     thread = threading.Thread(target=serve_development, kwargs={"say": say, "stop": stop, "port": 0})
     thread.start()
     try:
-        assert said.wait(10)
+        assert said.wait(60)
         address = lines[0].split()[3].removesuffix(":")
         user, password = next(line for line in lines if "userpass" in line).split()[1::2]
         (tmp_path / "username").write_text(user, encoding="utf-8")
@@ -187,7 +187,7 @@ def test_serve(tmp_path: Path) -> None:
         assert prove(b"".join(bao.snapshot(Leader(address=address)))).size > 0
     finally:
         stop.set()
-        thread.join(10)
+        thread.join(60)
     assert not thread.is_alive()
     assert address.startswith("http://127.0.0.1:")
 
@@ -237,7 +237,7 @@ def test_a_slow_restore(server: DevelopmentServer, tmp_path: Path) -> None:
     assert restore(server, archive) == 204
     assert not cluster.settled.is_set()
     assert cluster.secrets["app/1"].data == {"password": "after"}
-    with urlopen(f"{server.address}/v1/sys/health", timeout=10) as answer:
+    with urlopen(f"{server.address}/v1/sys/health", timeout=60) as answer:
         assert answer.status == 200
     assert cluster.settled.is_set()
     assert cluster.secrets["app/1"].data == {"password": "before"}

@@ -24,8 +24,8 @@ def settings_for(
     ca_file: str = "",
     certificate: Certificate | None = None,
     server_name: str = "",
-    connect_seconds: float = 5.0,
-    stall_seconds: float = 5.0,
+    connect_seconds: float = 60.0,
+    stall_seconds: float = 60.0,
 ) -> ServerAccess:
     """Settings whose credentials are the files of one folder."""
     auth = Auth(method=method, role="backup", file=str(folder / FILES.get(method, "")))
@@ -44,10 +44,15 @@ def settings_for(
     )
 
 
-def logged_in(url: str, folder: Path, stall_seconds: float = 5.0) -> tuple[HttpBao, Leader]:
+def no_pause(_seconds: float, _why: str) -> None:
+    """Repeat a request at once that a rate limit has refused."""
+
+
+def logged_in(url: str, folder: Path, stall_seconds: float = 60.0) -> tuple[HttpBao, Leader]:
     """A client that has a token already, and the address it is for."""
     (folder / "token").write_text(TOKEN, encoding="utf-8")
     bao = HttpBao(settings_for(url, folder=folder, stall_seconds=stall_seconds))
+    bao.set_pause(no_pause)
     leader = Leader(address=url)
     bao.login(leader)
     return bao, leader

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bao_backup.adapters.openbao.chunked import ChunkedBody
+from bao_backup.adapters.openbao.snapshot.chunked import ChunkedBody
 
 # A chunk's content may look like anything, the end of a body included.
 CONTENTS = st.one_of(st.binary(min_size=1, max_size=40), st.just(b"\r\n0\r\n\r\n"), st.just(b"5\r\n"))

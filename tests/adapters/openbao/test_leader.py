@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import threading
 import time
 from pathlib import Path
 
 import pytest
 from tests.adapters.openbao.clients import settings_for
 from tests.adapters.scripted import HEALTHY, End, Script, ScriptedServer, reply
+from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.core.errors.base import InternalError
@@ -22,7 +24,7 @@ ACTIVE = reply(200, HEALTHY)
 SILENT = Script((), End.HOLD)
 
 
-def find(folder: Path, *scripts: Script, connect_seconds: float = 5.0) -> int:
+def find(folder: Path, *scripts: Script, connect_seconds: float = 60.0) -> int:
     """Which of the servers leads; raises as `find_leader` does."""
     with contextlib.ExitStack() as stack:
         servers = [stack.enter_context(ScriptedServer({HEALTH: script})) for script in scripts]
@@ -86,12 +88,18 @@ def test_the_silent_do_not_hold_it_up(tmp_path: Path) -> None:
 
 
 def test_the_silent_do_not_add_up(tmp_path: Path) -> None:
-    """Waiting for ten addresses takes as long as for one."""
-    begun = time.monotonic()
-    with pytest.raises(LeaderError) as caught:
-        find(tmp_path, *[SILENT] * 10, connect_seconds=0.5)
-    assert caught.value.why.count("no answer within 0.5 s") == 10
-    assert time.monotonic() - begun < 0.5 * 5
+    """Ten addresses are asked at once: none answers before all were asked."""
+    all_asked = threading.Barrier(10, timeout=60)
+
+    def answer(_request: HttpRequest) -> HttpResponse:
+        all_asked.wait()
+        return HttpResponse(501)
+
+    with contextlib.ExitStack() as stack:
+        urls = [stack.enter_context(HttpServer(answer)).url for _ in range(10)]
+        with pytest.raises(LeaderError) as caught:
+            HttpBao(settings_for(*urls, folder=tmp_path)).find_leader()
+    assert caught.value.why.count("not initialised") == 10
 
 
 def test_a_name(tmp_path: Path) -> None:
@@ -125,7 +133,11 @@ def test_a_name_stands_for_all_its_addresses(tmp_path: Path) -> None:
         bao.login(leader)
         with pytest.raises(SnapshotError, match=rf"http://bao\.test:{first.port} \(127\.0\.0\.2\)"):
             bao.snapshot(leader)
-        assert [seen.path for seen in servers[1].seen] == [HEALTH, "/v1/sys/storage/raft/snapshot"]
+        assert [seen.path for seen in servers[1].seen] == [
+            HEALTH,
+            "/v1/sys/leader",
+            "/v1/sys/storage/raft/snapshot",
+        ]
         servers[1].scripts[HEALTH] = reply(429)
         with pytest.raises(LeaderError) as caught:
             bao.find_leader()
@@ -161,13 +173,13 @@ def test_no_token_elsewhere(tmp_path: Path) -> None:
         "https://bao:port",
         "https://bao:99999",
         "https://bao:0",
-        "https://bao:8200/v1",
+        "https://bao:8200/a b",
         "https://bao:8200?x=1",
         "https://[::1",
     ],
 )
 def test_wrong_addresses(address: str, tmp_path: Path) -> None:
-    """An address with more than scheme, host and port is refused before any request."""
+    """An address with more than scheme, host, port and a plain path is refused before any request."""
     with pytest.raises(ConfigurationError, match="server address"):
         HttpBao(settings_for(address, folder=tmp_path))
 

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from tests.adapters.openbao.clients import TOKEN, settings_for
+from tests.adapters.openbao.clients import TOKEN, no_pause, settings_for
 from tests.adapters.scripted import Script, ScriptedServer, reply
 
 from bao_backup.adapters.openbao import HttpBao
@@ -57,7 +57,9 @@ def given(token: str = "s.obtained", **more: object) -> Script:
 
 def client(server: ScriptedServer, folder: Path, method: AuthMethod) -> tuple[HttpBao, Leader]:
     """A client of this server."""
-    return HttpBao(settings_for(server.url, folder=folder, method=method)), Leader(address=server.url)
+    bao = HttpBao(settings_for(server.url, folder=folder, method=method))
+    bao.set_pause(no_pause)
+    return bao, Leader(address=server.url)
 
 
 @pytest.mark.parametrize("method", PATHS)
@@ -281,5 +283,6 @@ def test_a_token_that_is_not_revoked(answer: Script, folder: Path) -> None:
             bao.revoke(leader)
         assert "expires by itself" in caught.value.hint
         assert "s.obtained" not in caught.value.message
+        asked = len(server.seen)
         bao.revoke(leader)
-        assert [seen.path for seen in server.seen].count(REVOKE) == 1
+        assert len(server.seen) == asked

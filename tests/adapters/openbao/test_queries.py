@@ -51,7 +51,7 @@ def test_capabilities(script: Script, expected: object, tmp_path: Path) -> None:
     with ScriptedServer({CAPABILITIES: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.capabilities(leader, PATHS) == expected
-    (seen,) = server.seen
+    (seen,) = server.calls
     assert json.loads(seen.body) == {"paths": PATHS}
     assert seen.headers["x-vault-token"] == TOKEN
 
@@ -186,7 +186,7 @@ def test_what_is_said_of_the_login(script: Script, facts: LoginFacts, tmp_path: 
     with ScriptedServer({LOOKUP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.login_facts(leader) == facts
-    (seen,) = server.seen
+    (seen,) = server.calls
     assert seen.headers["x-vault-token"] == TOKEN
 
 
@@ -281,7 +281,7 @@ def test_members(script: Script, members: object, tmp_path: Path) -> None:
     with ScriptedServer({MEMBERS: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert bao.members(leader) == members
-    (seen,) = server.seen
+    (seen,) = server.calls
     assert seen.headers["x-vault-token"] == TOKEN
 
 
@@ -351,13 +351,14 @@ def test_nodes_in_order(tmp_path: Path) -> None:
         first = stack.enter_context(ScriptedServer(active))
         with ScriptedServer({}) as gone:
             pass
-        addresses = (silent.url, gone.url, first.url, "http://no-such-name.invalid:8200")
-        settings = settings_for(*addresses, folder=tmp_path, connect_seconds=0.5)
-        nodes = HttpBao(settings).nodes()
+        addresses = (gone.url, first.url, "http://no-such-name.invalid:8200")
+        nodes = HttpBao(settings_for(*addresses, folder=tmp_path)).nodes()
+        [late] = HttpBao(settings_for(silent.url, folder=tmp_path, connect_seconds=0.2)).nodes()
     assert [node.address for node in nodes] == list(addresses)
     unreachable = NodeState.UNREACHABLE
-    assert [node.state for node in nodes] == [unreachable, unreachable, NodeState.ACTIVE, unreachable]
-    assert "no answer within 0.5 s" in nodes[0].description
-    assert "connection refused" in nodes[1].description
-    assert nodes[2].leader is not None
-    assert nodes[2].applied_index == 7
+    assert [node.state for node in nodes] == [unreachable, NodeState.ACTIVE, unreachable]
+    assert "connection refused" in nodes[0].description
+    assert nodes[1].leader is not None
+    assert nodes[1].applied_index == 7
+    assert late.state is unreachable
+    assert late.description in ("no answer within 0.2 s", "no answer within 1 s")  # of a call, or of all

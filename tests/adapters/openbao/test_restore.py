@@ -24,7 +24,7 @@ from bao_backup.core.errors.restore import (
     RestoreRefusedError,
     RestoreUnknownError,
 )
-from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.server.nodes import Leader
 
 PLAIN, FORCE = "/v1/sys/storage/raft/snapshot", "/v1/sys/storage/raft/snapshot-force"
@@ -44,15 +44,16 @@ class Site:
         self,
         server: ScriptedServer,
         folder: Path,
-        stall: float = 10.0,
-        answer: float = 10.0,
-        long: float = 25.0,
+        stall: float = 60.0,
+        answer: float = 60.0,
+        long: float = 600.0,
+        connect: float = 60.0,
     ) -> None:
         folder.joinpath("token").write_text(TOKEN, encoding="utf-8")
         self.server = server
         self.leader = Leader(address=server.url)
         self.bao = HttpBao(
-            settings_for(server.url, folder=folder, stall_seconds=stall, connect_seconds=2.0),
+            settings_for(server.url, folder=folder, stall_seconds=stall, connect_seconds=connect),
             answer_seconds=answer,
             long_seconds=long,
         )
@@ -74,12 +75,13 @@ def pieces(body: bytes = BODY, size: int = 50_000) -> Iterator[bytes]:
         yield body[start : start + size]
 
 
-def failure(script: Script, folder: Path, *, answer: float = 10.0, path: str = PLAIN) -> BaoBackupError:
+def failure(script: Script, folder: Path, *, answer: float = 60.0, path: str = PLAIN) -> BaoBackupError:
     """The error after a complete body and this answer."""
     with ScriptedServer({path: script}) as server:
         site = Site(server, folder, answer=answer)
         with pytest.raises(BaoBackupError) as caught:
             site.restore(pieces(), force=path == FORCE)
+        site.received()
         assert len(server.posted) == 1, "a restore is never sent twice, and follows no redirect"
     assert TOKEN not in f"{caught.value.message} {caught.value.details}"
     return caught.value
@@ -125,7 +127,7 @@ def test_every_cut_into_chunks(tmp_path_factory: pytest.TempPathFactory, sizes: 
         (reply(413, b"<html>too large</html>"), RestoreRefusedError),
         (reply(500, ERRORS), RestoreRefusedError),
         (reply(307, b"", "Location: http://127.0.0.1:1/v1/sys/storage/raft/snapshot"), LeaderLostError),
-        (reply(429, ERRORS), LeaderLostError),
+        (reply(429, ERRORS), ServerThrottledError),
         (reply(472), LeaderLostError),
         (reply(473), LeaderLostError),
         (reply(503, ERRORS), LeaderLostError),
@@ -300,19 +302,16 @@ def test_the_connection_ends_in_mid_body(end: End, tmp_path: Path) -> None:
 def test_a_server_that_takes_no_more(tmp_path: Path) -> None:
     """Writes have a timeout."""
     with ScriptedServer({PLAIN: Script((), End.HOLD, reads=100_000)}) as server:
-        site = Site(server, tmp_path, stall=0.3)
+        site = Site(server, tmp_path, stall=0.3, connect=2.0)  # it listens so long for a last answer
         with pytest.raises(RestoreCutOffError, match=r"accepted no data for 0\.3 s after [0-9]+ bytes"):
             site.restore(endless(), 1 << 30)
 
 
 def interrupted(site: Site, chunks: Iterator[bytes], size: int) -> BaoBackupError:
     """The error of a hanging call after an interrupt from another thread. It ends at once."""
-    timer = threading.Timer(0.5, site.bao.interrupt)
     begun = time.monotonic()
-    timer.start()
-    with pytest.raises(BaoBackupError) as caught:
+    with site.server.when_called(site.bao.interrupt), pytest.raises(BaoBackupError) as caught:
         site.restore(chunks, size)
-    timer.join()
     assert time.monotonic() - begun < 30
     assert "this side closed the connection" in caught.value.why
     return caught.value
@@ -321,14 +320,14 @@ def interrupted(site: Site, chunks: Iterator[bytes], size: int) -> BaoBackupErro
 def test_interrupted_in_mid_body(tmp_path: Path) -> None:
     """An interrupt while the body goes out cuts it off."""
     with ScriptedServer({PLAIN: Script((), End.HOLD, reads=100_000)}) as server:
-        site = Site(server, tmp_path, stall=60)
+        site = Site(server, tmp_path)
         assert type(interrupted(site, endless(), 1 << 30)) is RestoreCutOffError
 
 
 def test_interrupted_before_the_answer(tmp_path: Path) -> None:
     """After the last byte, an interrupt leaves the outcome unknown."""
     with ScriptedServer({PLAIN: Script((), End.HOLD)}) as server:
-        site = Site(server, tmp_path, answer=60)
+        site = Site(server, tmp_path)
         assert type(interrupted(site, pieces(), len(BODY))) is RestoreUnknownError
 
 

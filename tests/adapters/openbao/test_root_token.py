@@ -11,6 +11,7 @@ from tests.adapters.openbao.clients import settings_for
 from tests.adapters.scripted import ScriptedServer, reply
 
 from bao_backup.adapters.openbao.root_token import RootTokenMaker
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.server.nodes import Leader
 
@@ -58,3 +59,24 @@ def test_an_answer_without_a_token_is_refused(tmp_path: Path, pad: str, answer: 
     with pytest.raises(LoginError, match="no token that fits") as caught:
         make(tmp_path, pad, answer)
     assert caught.value.__context__ is None
+
+
+OPENBAO_SETTING, VAULT_SETTING = "disable_unauthed_generate_root_endpoints", "enable_unauthenticated_access"
+
+
+@pytest.mark.parametrize(
+    ("product", "version", "advice"),
+    [
+        ("OpenBao", "2.7.2", {OPENBAO_SETTING}),
+        ("Vault", "2.0.1", {VAULT_SETTING}),
+        ("Vault", "1.21.2", {"proxy"}),
+        ("", "", {OPENBAO_SETTING, VAULT_SETTING}),
+    ],
+)
+def test_the_advice_follows_product_and_version(tmp_path, product, version, advice):
+    """Each product ignores the setting of the other, and Vault 1 has none."""
+    with ScriptedServer({"/v1/sys/generate-root/attempt": reply(403, b"{}")}) as server:
+        leader = Leader(address=server.url, product=product, version=version)
+        with pytest.raises(ConfigurationError) as caught:
+            RootTokenMaker(leader, settings_for(server.url, folder=tmp_path)).make(lambda *_: b"share")
+    assert {word for word in (OPENBAO_SETTING, VAULT_SETTING, "proxy") if word in caught.value.hint} == advice

@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 from tests.adapters.openbao.clients import TOKEN, settings_for
 from tests.adapters.scripted import HEALTHY, End, Script, ScriptedServer, reply
 
-from bao_backup.adapters.openbao.secrets import HttpSecrets
-from bao_backup.core.barrier.mounts import Mount
+from bao_backup.adapters.openbao.recovery.kv import PlainFolder, VersionedFolder
+from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import Found, Presence
 
-PLAIN, VERSIONED = (Mount(path="kv/", type="kv", version=version, folder=b"") for version in (1, 2))
+PLAIN, VERSIONED = PlainFolder, partial(VersionedFolder, overwrite=False, blind=True)
 VALUE = "a-secret-value"
+ITEM = Item("db", {"password": VALUE})
+FOUND = Found(Presence.DIFFERENT, {"version": 1, "value": True, "changes": [], "metadataVersion": 0})
 WEB_PAGE = reply(200, b"<html>Sign in</html>")
 UNCLEAR = {
     "closed": Script(()),
@@ -26,10 +32,17 @@ UNCLEAR = {
     "proxy timeout": reply(504),
 }
 REFUSALS = {
-    "somebody else wrote it": reply(400, b'{"errors":["check-and-set parameter did not match"]}'),
-    "may not do that": reply(403, b'{"errors":["permission denied"]}'),
+    "may not do that: it is unknown": reply(403, b'{"errors":["permission denied"]}'),
+    "needs create and update on kv/data/db": reply(
+        403, b'{"errors":["1 error occurred: permission denied"]}'
+    ),
     "is sealed": reply(503, b'{"errors":["Vault is sealed"]}'),
     "answers 307": reply(307),
+}
+OF_ONE_SECRET = {
+    "somebody else wrote it meanwhile": reply(400, b'{"errors":["check-and-set parameter did not match"]}'),
+    "the server refuses its content (400)": reply(400, b'{"errors":["bad a-secret-value"]}'),
+    "it is too large for the server": reply(413),
 }
 each_engine = pytest.mark.parametrize("engine", [PLAIN, VERSIONED], ids=["plain", "versioned"])
 
@@ -40,18 +53,24 @@ def answering(script: Script) -> ScriptedServer:
     return ScriptedServer({"/v1/sys/health": reply(200, HEALTHY), **dict.fromkeys(paths, script)})
 
 
-def client(server: ScriptedServer, folder: Path) -> HttpSecrets:
-    """A client that has found the leader."""
+@contextmanager
+def client(server: ScriptedServer, folder: Path, engine):
+    """The engine `kv/` of a leader that has been found."""
     (folder / "token").write_text(TOKEN, encoding="utf-8")
-    return HttpSecrets(settings_for(server.url, folder=folder))
+    with closing(Session(settings_for(server.url, folder=folder))) as session:
+        yield engine(session, "kv/", "")
 
 
 @each_engine
 @pytest.mark.parametrize("answer", UNCLEAR)
-def test_a_write_without_a_clear_answer_is_unknown(engine: Mount, answer: str, tmp_path: Path) -> None:
+def test_a_write_without_a_clear_answer_is_unknown(engine, answer: str, tmp_path: Path) -> None:
     """The server got the secret once, and may have stored it. The error does not show the value."""
-    with answering(UNCLEAR[answer]) as server, pytest.raises(SecretWriteUnknownError) as caught:
-        client(server, tmp_path).write(engine, "db", {"password": VALUE}, 1)
+    with (
+        answering(UNCLEAR[answer]) as server,
+        client(server, tmp_path, engine) as secrets,
+        pytest.raises(SecretWriteUnknownError) as caught,
+    ):
+        secrets.write(ITEM, FOUND)
     assert len(server.posted) == 1
     assert VALUE not in caught.value.message
 
@@ -59,20 +78,36 @@ def test_a_write_without_a_clear_answer_is_unknown(engine: Mount, answer: str, t
 @pytest.mark.parametrize("why", REFUSALS)
 def test_a_refused_write_changed_nothing(why: str, tmp_path: Path) -> None:
     """The error says why the server refused it."""
-    with answering(REFUSALS[why]) as server, pytest.raises(SecretNotWrittenError, match=why):
-        client(server, tmp_path).write(VERSIONED, "db", {"password": VALUE}, 1)
+    with (
+        answering(REFUSALS[why]) as server,
+        client(server, tmp_path, VERSIONED) as secrets,
+        pytest.raises(SecretNotWrittenError, match=why),
+    ):
+        secrets.write(ITEM, FOUND)
+
+
+@pytest.mark.parametrize("why", OF_ONE_SECRET)
+def test_a_refusal_of_one_secret_is_returned(why: str, tmp_path: Path) -> None:
+    """The others can still be written. The server is not quoted."""
+    with answering(OF_ONE_SECRET[why]) as server, client(server, tmp_path, VERSIONED) as secrets:
+        assert secrets.write(ITEM, FOUND) == why
 
 
 def test_a_write_that_was_never_sent_changed_nothing(tmp_path: Path) -> None:
     """The server ended before the connection."""
-    with answering(reply(204)) as server:
-        secrets = client(server, tmp_path)
-    with pytest.raises(SecretNotWrittenError, match="connection refused"):
-        secrets.write(PLAIN, "db", {"password": VALUE}, 1)
+    with ExitStack() as stack:
+        with answering(reply(204)) as server:
+            secrets = stack.enter_context(client(server, tmp_path, PLAIN))
+        with pytest.raises(SecretNotWrittenError, match="connection refused"):
+            secrets.write(ITEM, FOUND)
 
 
 @each_engine
-def test_a_web_page_is_no_version(engine: Mount, tmp_path: Path) -> None:
+def test_a_web_page_is_no_version(engine, tmp_path: Path) -> None:
     """Nobody is asked to confirm a version that the server did not name."""
-    with answering(WEB_PAGE) as server, pytest.raises(SecretNotWrittenError, match="not that of a server"):
-        client(server, tmp_path).find_version(engine, "db")
+    with (
+        answering(WEB_PAGE) as server,
+        client(server, tmp_path, engine) as secrets,
+        pytest.raises(SecretNotWrittenError, match="not that of a server"),
+    ):
+        secrets.look(ITEM)

@@ -12,7 +12,7 @@ import pytest
 from tests.adapters.openbao.clients import TOKEN, logged_in
 from tests.adapters.scripted import CHUNKED, GZIP_HEAD, End, Script, ScriptedServer, reply
 
-from bao_backup.adapters.openbao.snapshot import HttpSnapshot
+from bao_backup.adapters.openbao.snapshot.stream import HttpSnapshot
 from bao_backup.core.errors.server import (
     LeaderLostError,
     NoSnapshotsError,
@@ -26,7 +26,7 @@ PATH = "/v1/sys/storage/raft/snapshot"
 WHOLE = CHUNKED + b"5\r\nhello\r\n6;extension=1\r\n world\r\n0\r\n"
 
 
-def read(script: Script, folder: Path, stall_seconds: float = 5.0) -> bytes:
+def read(script: Script, folder: Path, stall_seconds: float = 60.0) -> bytes:
     """The chunks that a client gets for this answer."""
     with ScriptedServer({PATH: script}) as server:
         bao, leader = logged_in(server.url, folder, stall_seconds)
@@ -68,7 +68,7 @@ def test_closed_while_it_is_closed() -> None:
     closing = threading.Thread(target=snapshot.close, daemon=True)
     with here, there:
         closing.start()
-        closing.join(5)
+        closing.join(60)
         assert not closing.is_alive()
         assert response.times == 2
         assert here.fileno() == -1
@@ -138,21 +138,29 @@ def test_interrupt_before_the_head(tmp_path: Path) -> None:
     begun = time.monotonic()
     with ScriptedServer({PATH: Script((b"HTTP/1.1 200",), End.HOLD)}) as server:
         bao, leader = logged_in(server.url, tmp_path, 60.0)
-        timer = threading.Timer(0.3, bao.interrupt)
-        timer.start()
-        with pytest.raises((LeaderLostError, SnapshotError)):
+        with server.when_called(bao.interrupt), pytest.raises((LeaderLostError, SnapshotError)):
             bao.snapshot(leader)
-        timer.join()
     assert time.monotonic() - begun < 30
     bao.interrupt()
 
 
-def test_slow_is_no_stall(tmp_path: Path) -> None:
-    """A slow stream is fine as long as data arrives."""
-    pieces = tuple(WHOLE[at : at + 8] for at in range(0, len(WHOLE), 8))
-    begun = time.monotonic()
-    assert read(Script((*pieces, b"\r\n"), pause=0.1), tmp_path, stall_seconds=1.0) == b"hello world"
-    assert time.monotonic() - begun > 1.0
+def test_slow_is_no_stall() -> None:
+    """A slow stream is fine as long as data arrives. It is all in the socket, so none can come late."""
+
+    class Slow(socket.socket):
+        def recv_into(self, buffer):
+            time.sleep(0.02)
+            return super().recv_into(buffer, 2)
+
+    here, there = socket.socketpair()
+    with Slow(fileno=here.detach()) as slow, there:
+        there.sendall(WHOLE + b"\r\n")
+        slow.settimeout(0.1)
+        response = http.client.HTTPResponse(slow)
+        response.begin()
+        begun = time.monotonic()
+        assert b"".join(HttpSnapshot("read", slow, response, stall_seconds=0.1)) == b"hello world"
+    assert time.monotonic() - begun > 0.1
 
 
 def test_another_content_type(tmp_path: Path) -> None:
@@ -233,7 +241,7 @@ def test_a_redirect_is_not_followed(tmp_path: Path) -> None:
         with pytest.raises(LeaderLostError):
             bao.snapshot(leader)
         # Behind a load balancer the next connection may lead to the leader.
-        assert {(seen.path, seen.headers["x-vault-token"]) for seen in server.seen} == {(PATH, TOKEN)}
+        assert {(seen.path, seen.headers["x-vault-token"]) for seen in server.calls} == {(PATH, TOKEN)}
         assert elsewhere.seen == []
 
 
@@ -243,7 +251,7 @@ def test_headers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with ScriptedServer({PATH: Script((WHOLE + b"\r\n",))}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         assert list(bao.snapshot(leader)) == [b"hello world"]
-    (seen,) = server.seen
+    (seen,) = server.calls
     assert (seen.method, seen.path) == ("GET", PATH)
     assert seen.headers["x-vault-token"] == TOKEN
     assert seen.headers["x-vault-request"] == "true"

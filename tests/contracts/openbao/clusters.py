@@ -57,8 +57,6 @@ class Cluster(ABC):
     """A cluster with a leader, and what a test does to it besides using the port."""
 
     addresses: tuple[str, ...]
-    #: Whether a standby may send a snapshot.
-    standbys_serve = False
 
     @abstractmethod
     def open(self, method: AuthMethod = AuthMethod.USERPASS, rights: Rights = Rights.GOOD) -> Bao:
@@ -139,7 +137,7 @@ class InMemory(Cluster):
 
     def wait_until_stalled(self, stream: SnapshotStream) -> None:
         assert isinstance(stream, MemorySnapshot)
-        assert stream.stalled.wait(10)
+        assert stream.stalled.wait(60)
 
     def tokens(self) -> int:
         return len(self.cluster.tokens)
@@ -322,8 +320,6 @@ class OnSockets(InDevelopment):
 
 class InOpenBao(OverHttp):
     """Three nodes of a real OpenBao."""
-
-    standbys_serve = True
 
     def __init__(self, folder: Path, cluster: RaftCluster, other: RaftCluster | None = None) -> None:
         """`other` is one with other keys."""

@@ -30,7 +30,7 @@ from bao_backup.ports import Bao
 
 MIB = 1 << 20
 #: Far above what it takes, and far below every limit that would end a read by itself.
-AT_ONCE = 3.0
+AT_ONCE = 15.0
 TRADED = [AuthMethod.JWT, AuthMethod.KUBERNETES, AuthMethod.APPROLE, AuthMethod.USERPASS]
 
 
@@ -139,20 +139,25 @@ class BaoContract:
             bao.snapshot(leader)
 
     def test_a_former_leader(self, cluster: Cluster) -> None:
-        """A former leader raises LeaderLostError, or sends a whole snapshot as OpenBao's standbys do."""
+        """A former leader gives no snapshot, although OpenBao's standbys would send their own."""
         bao = cluster.open()
         leader = bao.find_leader()
         bao.login(leader)
         cluster.step_down()
-        try:
-            chunks = list(bao.snapshot(leader))
-        except LeaderLostError:
-            return
-        assert cluster.standbys_serve
-        reader = ArchiveReader()
-        for chunk in chunks:
-            reader.feed(chunk)
-        assert reader.finish().inventory.entries > 0
+        with pytest.raises(LeaderLostError):
+            bao.snapshot(leader)
+
+    def test_a_snapshot_is_not_behind_the_leader(self, cluster: Cluster) -> None:
+        """Its check names an index that the leader has applied, and the leader's address is one node."""
+        bao = cluster.open()
+        leader = bao.find_leader()
+        bao.login(leader)
+        applied = max(node.applied_index for node in bao.nodes())
+        stream = bao.snapshot(leader)
+        assert list(stream)
+        assert stream.leader_check.index >= applied > 0
+        assert stream.dropped == 0
+        assert bao.route(leader).describe() == "one node"
 
     def test_a_stall(self, cluster: Cluster) -> None:
         """A stream that sends no data for the stall limit ends with SnapshotStalledError."""

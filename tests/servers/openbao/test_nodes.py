@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.servers.places import FolderPlace
 from tests.servers.program import Site
 
@@ -27,12 +26,3 @@ def test_a_sealed_and_a_stopped_node(
     ended = site.run("check", "nodes", "--output", "json")
     [line] = [line for line in ended.json["lines"] if line["name"] == "nodes"]
     assert line["remedy"] == f"{sealed.url}: connection refused"
-
-
-def test_a_load_balancer(openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace) -> None:
-    """One address leads to three nodes in turn: wherever the turn begins, the check passes."""
-    with TcpProxy(*openbao_cluster.addresses) as balancer:
-        site.describe("balanced", openbao_cluster, in_folder.target(site), addresses=[balancer.url])
-        for _ in range(3):
-            ended = site.run("check", "balanced")
-            assert ended.code == 0, ended.out

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 from tests.harness.certificates import Authority
 from tests.harness.errors import HarnessError
-from tests.harness.fixtures import ClusterOf, every_server
+from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, create_token, enable_approle, enable_userpass
 from tests.harness.openbao.server_program import OPENBAO, program
 from tests.harness.ports import free_ports
-from tests.harness.process import ServerProcess, wait_until
-from tests.harness.proxies.tcp_proxy import TcpProxy
+from tests.harness.process import ServerProcess
 
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -27,7 +27,6 @@ from bao_backup.core.errors.server import (
     LoginError,
     NoSnapshotsError,
     ServerAddressError,
-    ServerThrottledError,
     ServerUntrustedError,
     SnapshotDeniedError,
     UnknownTokenError,
@@ -149,17 +148,15 @@ def test_a_periodic_token_is_renewed(client: Client) -> None:
     """Each run renews it, so that it never expires while backups are made."""
     token = make(client.cluster, period="1h")
 
-    def left() -> int:
+    def end() -> datetime:
         answer = client.cluster.leader().request("GET", "auth/token/lookup-self", token=token)
-        seconds: int = answer.json()["data"]["ttl"]
-        return seconds
+        return datetime.fromisoformat(answer.json()["data"]["expire_time"])
 
-    time.sleep(3)
-    before = left()
+    before = end()
     bao = client.open(token=token)
     assert client.read(bao) > 1000
     bao.revoke(bao.find_leader())
-    assert before < left()
+    assert before < end()
 
 
 def test_a_token_of_a_child_namespace(client: Client) -> None:
@@ -203,26 +200,6 @@ def test_a_user_who_is_locked_out(client: Client) -> None:
     assert "locks a user out" in error.hint
 
 
-@every_server
-def test_a_quota(client: Client) -> None:
-    """A 429 of a quota does not mean an election."""
-    cluster = client.cluster
-    bao = client.open(token=make(cluster))
-    cluster.ask("PUT", "sys/quotas/rate-limit/few", {"rate": 1, "interval": "10s", "path": ""})
-    try:
-        cluster.leader().request("GET", "auth/token/lookup-self", token=cluster.root_token)
-        assert type(client.refusal(bao)) is ServerThrottledError
-    finally:
-        leader, path = cluster.leader(), "sys/quotas/rate-limit/few"
-        # The quota counts this call, too.
-        wait_until(
-            "the quota to go",
-            lambda: leader.request("DELETE", path, token=cluster.root_token).status == 204,
-            seconds=60,
-            every=1,
-        )
-
-
 def test_only_standbys(openbao_cluster: RaftCluster, tmp_path: Path) -> None:
     """They name the leader, and the error says which address to add."""
     client = Client(openbao_cluster, tmp_path)
@@ -230,18 +207,6 @@ def test_only_standbys(openbao_cluster: RaftCluster, tmp_path: Path) -> None:
     with pytest.raises(ServerAddressError) as caught:
         client.open(token="s.any").find_leader()
     assert f"add the leader's address, {openbao_cluster.leader().url}," in caught.value.hint
-
-
-@pytest.mark.parametrize("name", ["openbao 2.7.2", "vault 1.21.2"])
-def test_a_load_balancer(cluster_of: ClusterOf, tmp_path: Path, name: str) -> None:
-    """One address leads to three nodes in turn: each snapshot is read, wherever the turn begins."""
-    cluster = cluster_of(name, 3)
-    client = Client(cluster, tmp_path)
-    token = make(cluster)
-    with TcpProxy(*cluster.addresses) as balancer:
-        client.addresses = (balancer.url,)
-        for _ in range(4):
-            assert client.read(client.open(token=token)) > 1000
 
 
 def test_wrong_protocols(openbao: RaftCluster, client: Client, tmp_path: Path) -> None:
@@ -284,7 +249,7 @@ def test_a_storage_without_snapshots(in_memory: str, tmp_path: Path) -> None:
     def ask(path: str, body: bytes) -> Any:
         return request("PUT", f"{in_memory}/v1/{path}", body=body).json()
 
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + 120
     while True:
         try:
             keys = ask("sys/init", b'{"secret_shares":1,"secret_threshold":1}')

@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
 
 from bao_backup.adapters.openbao import HttpBao
@@ -21,6 +22,7 @@ from bao_backup.core.barrier.key_texts import decode_key_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.server.auth_methods import AuthMethod
 
@@ -57,6 +59,15 @@ def test_the_key_makes_a_token(cluster: RaftCluster) -> None:
     token = make(cluster, lambda _number, _required: key)
     assert cluster.ask("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
     assert attempt(cluster)["started"] is False
+
+
+@every_server
+def test_a_refusal_names_the_setting_of_that_product(openbao: RaftCluster) -> None:
+    """With their defaults, all of them want a token."""
+    with pytest.raises(ConfigurationError) as caught:
+        make(openbao, lambda _number, _required: bytes(32))
+    assert ("into the listener" in caught.value.hint) == openbao.program.is_openbao
+    assert ("at the top level" in caught.value.hint) != openbao.program.is_openbao
 
 
 def test_a_wrong_key_leaves_no_attempt_open(cluster: RaftCluster) -> None:

@@ -86,7 +86,9 @@ def test_a_server_that_initialised_itself(tmp_path: Path, site: Site, in_folder:
     auth = {"method": "userpass", "secretRef": {"name": site.secret("login", **login)}}
     try:
         node.start()
-        wait_until("the server to initialise itself", lambda: node.health() == ACTIVE, seconds=60)
+        # It is active before it has made the login.
+        node.process.wait_ready(lambda: "server started!" in node.process.log.read_text(), seconds=60)
+        assert node.health() == ACTIVE
         site.describe("own", cluster, in_folder.target(site), auth=auth)
         checked = site.run("check", "own")
         assert checked.code == 0, checked.out

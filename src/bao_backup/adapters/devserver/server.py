@@ -172,6 +172,11 @@ class _Handler(BaseHTTPRequestHandler):
                 left -= len(part)
         content.seek(0)
 
+    def send_response(self, code: int, message: str | None = None) -> None:
+        """Like OpenBao, without the header `Server`: that is the sign of a proxy."""
+        self.send_response_only(code, message)
+        self.send_header("Date", self.date_time_string())
+
     def _send(self, given: Response) -> None:
         body = msgspec.json.encode(given.body) + b"\n" if given.body is not None else b""
         self.send_response(given.status)

@@ -3,61 +3,76 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import ssl
 from collections.abc import Mapping
-from dataclasses import dataclass
-from email.message import Message
 
 import msgspec
 
 from bao_backup.adapters.openbao.connection import ServerConnection
-from bao_backup.core.errors.base import one_line
+from bao_backup.adapters.openbao.refusals import (
+    BALANCER,
+    is_rate_limit,
+    is_turned_away,
+    is_unknown_token,
+    is_wrong_node,
+    retry_after,
+)
+from bao_backup.adapters.openbao.reply import Reply
 from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.server.throttling import BRIEF_WAIT, LONGEST_WAIT, pause_after_refusal
+
+__all__ = ["Reply", "Retries", "ask_once", "call", "connect_to_leader", "exchange", "headers"]
 
 #: The size limit of a small response, in bytes.
 _ANSWER_LIMIT = 1 << 20
 
-#: The number of attempts to reach the leader through an address that leads to several nodes.
-NODES_BEHIND_AN_ADDRESS = 8
-#: The hint if a standby responds instead of the leader.
-BALANCER = (
-    "a standby answered: look for an election in the server's log; if there is a load balancer in "
-    "front of the servers, give each server's own address"
-)
+HEALTH, LEADER, SNAPSHOT = "/v1/sys/health", "/v1/sys/leader", "/v1/sys/storage/raft/snapshot"
+#: The number of attempts to reach the leader through an address that leads to several nodes. A random choice
+#: among three misses it twice in a million times, and among five once in a thousand.
+NODES_BEHIND_AN_ADDRESS = 32
 #: The status codes of `sys/health` on a standby.
 _STANDBY = {429, 473, 474}
 
 
-@dataclass(frozen=True, slots=True)
-class Reply:
-    """A complete small response."""
+class Retries:
+    """Decides whether to repeat one request. That is only done where it has changed nothing."""
 
-    status: int
-    headers: Message
-    body: bytes
+    def __init__(self, connection: ServerConnection, method: str, path: str, token: str) -> None:
+        self._connection = connection
+        self._health = path == HEALTH
+        self._reads = method == "GET"
+        self._snapshot = path == SNAPSHOT
+        self._has_token = bool(token)
+        self._waited = 0.0
+        self._attempts = 1
 
-    def decode(self) -> dict[str, object]:
-        """The JSON object in the body. Empty if there is none."""
-        try:
-            return msgspec.json.decode(self.body, type=dict[str, object])
-        except msgspec.DecodeError:
-            return {}
+    def wanted_after(self, reply: Reply) -> bool:
+        """Whether to repeat it. Then the connection is closed, and a rate limit was waited for."""
+        limited = is_rate_limit(reply, health=self._health)
+        if limited or is_turned_away(reply):
+            pause = pause_after_refusal(
+                self._waited, retry_after(reply), LONGEST_WAIT if limited else BRIEF_WAIT
+            )
+            if pause is None:
+                return False
+            self._connection.close()
+            who = "a rate limit" if limited else "a proxy"
+            self._connection.pause(pause, f"{who} refuses a request to {self._connection.place}")
+            self._waited += pause
+            return True
+        if self._health or self._attempts >= NODES_BEHIND_AN_ADDRESS:
+            return False
+        self._attempts += 1
+        if is_wrong_node(reply) or (self._may_be_behind(reply) and self._connection.is_balanced()):
+            self._connection.close()
+            return True
+        return False
 
-    def errors(self, secrets: tuple[str, ...] = ()) -> str:
-        """The errors in the response, on one line. Empty if they would repeat a secret."""
-        given = self.decode().get("errors")
-        text = one_line("; ".join(str(line) for line in given)) if isinstance(given, list) else ""
-        return "" if any(secret in text for secret in secrets) else text[:300]
-
-    def describe(self, secrets: tuple[str, ...] = ()) -> str:
-        """The status, with the server's message."""
-        said = self.errors(secrets)
-        return (
-            f"{self.status}, {said}"
-            if said
-            else f"{self.status} {http.client.responses.get(self.status, '')}"
-        )
+    def _may_be_behind(self, reply: Reply) -> bool:
+        """Whether a node that lacks a new token or policy, or has just started, would answer so."""
+        if reply.status == 403:
+            return self._snapshot or (self._has_token and is_unknown_token(reply))
+        return self._reads and reply.status in (500, 502, 503)
 
 
 def call(
@@ -92,7 +107,7 @@ def connect_to_leader(connection: ServerConnection) -> None:
     """
     for _ in range(NODES_BEHIND_AN_ADDRESS):
         connection.connect()
-        reply = exchange(connection, "GET", "/v1/sys/health")
+        reply = exchange(connection, "GET", HEALTH)
         if reply.status not in _STANDBY:
             if connection.sock is None:  # a proxy that closes each connection after one response
                 connection.connect()
@@ -111,21 +126,36 @@ def exchange(
     body: Mapping[str, object] | None = None,
     more_headers: Mapping[str, str] | None = None,
 ) -> Reply:
-    """Make one small call on an open connection. It stays open unless the server closes it.
+    """Make one small call, with `Retries`. The connection stays open unless the server closes it.
 
-    Raises what `ServerConnection` raises.
+    Raises what `ServerConnection` and its `pause` raise.
     """
+    retries = Retries(connection, method, path, token)
+    content = msgspec.json.encode(body) if body is not None else None
+    while True:
+        reply = ask_once(connection, method, path, content, {**headers(token), **(more_headers or {})})
+        if not retries.wanted_after(reply):
+            return reply
+
+
+def ask_once(
+    connection: ServerConnection,
+    method: str,
+    path: str,
+    content: bytes | None,
+    sent: Mapping[str, str],
+    *,
+    limit: int = _ANSWER_LIMIT,
+) -> Reply:
+    """Send one request with these headers. Raises what `ServerConnection` raises."""
+    if connection.sock is None:
+        connection.connect()
     # A server that rejects the client certificate closes the connection while we write. Its reason can be
     # read.
     with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-        connection.request(
-            method,
-            path,
-            msgspec.json.encode(body) if body is not None else None,
-            {**headers(token), **(more_headers or {})},
-        )
+        connection.request(method, path, content, sent)
     with connection.getresponse() as response:
-        return Reply(response.status, response.headers, response.read(_ANSWER_LIMIT))
+        return Reply(response.status, response.headers, response.read(limit))
 
 
 def headers(token: str) -> dict[str, str]:

@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import http.client
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import NoReturn
 
 from bao_backup.adapters.openbao.calls import Reply, call
-from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, tls_context
-from bao_backup.adapters.openbao.leader import Resolve, find_leader, find_nodes, resolve
+from bao_backup.adapters.openbao.connection import (
+    ServerAddress,
+    ServerConnection,
+    explain,
+    sleep,
+    tls_context,
+)
+from bao_backup.adapters.openbao.leader import Resolve, count_leader_once, find_leader, find_nodes, resolve
+from bao_backup.adapters.openbao.lifetimes import TokenLifetime, expiries_of_chain, expiry_of_client
 from bao_backup.adapters.openbao.login import (
     LoginToken,
     ProveIdentity,
@@ -25,18 +33,20 @@ from bao_backup.adapters.openbao.queries import (
     ask_members,
     ask_seal,
     ask_time,
-    renew_if_periodic,
     write_marker,
 )
-from bao_backup.adapters.openbao.restore import LONG_FOR_A_SERVER_SECONDS, send
-from bao_backup.adapters.openbao.snapshot import HttpSnapshot, begin
+from bao_backup.adapters.openbao.route import SAMPLES, find_route
+from bao_backup.adapters.openbao.snapshot.checked import LeaderSnapshot
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError
+from bao_backup.core.schedule.expiry import Expiry, Lifetimes
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.connection import usable_endpoints
 from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.server.nodes import Leader, Node
+from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import Seal
 
 
@@ -48,7 +58,7 @@ class HttpBao:
     """Calls an OpenBao or Vault cluster over HTTP or HTTPS.
 
     The CA and the credentials are read again for each call that needs them. Every call has its own
-    connection. Nothing is retried here: flows decide that.
+    connection. A call is only repeated here if a rate limit or the wrong node refused it.
 
     `resolve` returns the IP addresses of a host. By default it is the system's resolver. `answer_seconds` is
     the time that a server may take to check a complete snapshot of a restore. If a restore is cut off after
@@ -64,7 +74,7 @@ class HttpBao:
         resolve: Resolve = resolve,
         *,
         answer_seconds: float = 900.0,
-        long_seconds: float = LONG_FOR_A_SERVER_SECONDS,
+        long_seconds: float | None = None,
         prove_identity: ProveIdentity = _prove_nothing,
     ) -> None:
         self._settings = settings
@@ -76,8 +86,29 @@ class HttpBao:
         if not self._endpoints:
             raise ConfigurationError("read the server addresses", "there is none")
         self._token: LoginToken | None = None
-        self._marker = ""
-        self._asked: ServerConnection | None = None
+        self._marker = self._preferred = ""
+        self._interrupt: Callable[[], None] | None = None
+        self._pause: Callable[[float, str], None] = sleep
+        self._routes: dict[ServerAddress, Route] = {}
+        self._token_lifetime = TokenLifetime()
+        self._chain: tuple[Expiry, ...] = ()
+
+    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+        """Set how calls wait for a rate limit."""
+        self._pause = pause
+
+    def route(self, leader: Leader) -> Route:
+        """Find out once what the leader's address is. Raises LeaderLostError or LeaderError."""
+        place = self._place(leader)
+        if place not in self._routes:
+            self._routes[place] = find_route(self._connector(leader, for_route=True))
+        return self._routes[place]
+
+    def prefer(self, address: str) -> None:
+        """Put this address first, and add it if necessary. Raises ConfigurationError."""
+        (first,) = usable_endpoints((address,), allow_insecure=self._settings.connection.allow_insecure)
+        self._preferred = address
+        self._endpoints = (first, *(endpoint for endpoint in self._endpoints if endpoint != first))
 
     def find_leader(self) -> Leader:
         """Ask every address once for `sys/health`, and return the active node.
@@ -103,24 +134,25 @@ class HttpBao:
             raise LeaderLostError(doing, explain(error, self._settings.connect_seconds)) from error
         self._token = judge_login(doing, reply, sent)
 
-    def snapshot(self, leader: Leader) -> HttpSnapshot:
-        """Begin a snapshot. Returns after the status 200.
+    def snapshot(self, leader: Leader) -> LeaderSnapshot:
+        """Begin a snapshot of the leader's data. Returns after the status 200.
 
         Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError, SnapshotError, or
         ServerUntrustedError.
         """
         token = self._require_token(f"read the snapshot of {leader.address}")
-        self._asked = self._connection(leader)
+        stream = LeaderSnapshot(self._connector(leader), partial(self.route, leader), token)
+        self._interrupt = stream.close
         try:
-            return begin(self._asked, token, self._settings.stall_seconds)
+            stream.begin(checked=not leader.standby)
         finally:
-            self._asked = None
+            self._interrupt = None
+        return stream
 
     def interrupt(self) -> None:
         """End a `snapshot` call that waits for the response's status, or a `restore` call."""
-        asked = self._asked
-        if asked is not None:
-            asked.shut_down()
+        if (interrupt := self._interrupt) is not None:
+            interrupt()
 
     def revoke(self, leader: Leader) -> None:
         """Revoke the token if `login` obtained it. Renew a configured token that is periodic.
@@ -130,7 +162,7 @@ class HttpBao:
         """
         token, self._token = self._token, None
         if token is not None and self._settings.auth.method is AuthMethod.TOKEN:
-            renew_if_periodic(lambda: self._connection(leader), token.value)
+            self._token_lifetime.look_up_and_renew(lambda: self._connection(leader), token.value)
             return
         if token is None or not token.revocable:
             return
@@ -142,6 +174,11 @@ class HttpBao:
             raise LoginError(doing, explain(error, self._settings.connect_seconds), hint=hint) from error
         if reply.status not in (200, 204):
             raise LoginError(doing, f"it answers {reply.describe((token.value,))}", hint=hint)
+
+    def lifetimes(self) -> Lifetimes:
+        """When the certificates of the calls so far end, and after `revoke` a configured token."""
+        token, client = self._token_lifetime.known, expiry_of_client(self._settings.client_certificate[0])
+        return Lifetimes(expiries=token.expiries + self._chain + client, warnings=token.warnings)
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:
         """The rights of the login at each path. None if the login may not ask.
@@ -165,7 +202,9 @@ class HttpBao:
         A node that applies a snapshot does not respond: it counts as unreachable after `connect_seconds`.
         Raises ConfigurationError for an invalid CA file.
         """
-        return find_nodes(self._endpoints, self._settings, self._trust(), self._resolve)
+        found = find_nodes(self._endpoints, self._settings, self._trust(), self._resolve)
+        indirect = {place.endpoint.address for place, route in self._routes.items() if not route.direct}
+        return count_leader_once(found, indirect - {self._preferred})
 
     def login_facts(self, leader: Leader) -> LoginFacts:
         """Facts about the login's token. Raises LeaderLostError, or ServerUntrustedError."""
@@ -187,7 +226,15 @@ class HttpBao:
         """Whether the server's data has the marker. Raises LeaderLostError, or ServerUntrustedError."""
         if not self._marker:
             raise InternalError(f"look for the marker at {leader.address}", "none was written before")
-        return ask_for_marker(self._connection(leader), self._marker)
+        connect = self._connector(leader)
+        # A node that is behind lacks the marker, or still has it. So all nodes of an address must agree.
+        found = {
+            ask_for_marker(connect(), self._marker)
+            for _ in range(SAMPLES if self._is_balanced(leader) else 1)
+        }
+        if len(found) > 1:
+            raise LeaderLostError(f"look for the marker at {leader.address}", "the nodes there disagree")
+        return found.pop()
 
     def members(self, leader: Leader) -> tuple[str, ...] | None:
         """The addresses of the Raft members. None if the login may not ask.
@@ -203,20 +250,24 @@ class HttpBao:
         Raises RestoreDeniedError, RestoreRefusedError, RestoreCutOffError, LeaderLostError,
         ServerUntrustedError, RestoreUnknownError, or what `chunks` raises.
         """
+        # Only restores load it.
+        from bao_backup.adapters.openbao.restore import LONG_FOR_A_SERVER_SECONDS, send  # noqa: PLC0415
+
         try:
             token = self._require_token(f"restore a snapshot to {leader.address}")
-            self._asked = self._connection(leader)
+            connection = self._connection(leader)
+            self._interrupt = connection.shut_down
             send(
-                self._asked,
+                connection,
                 token,
                 chunks,
                 size,
                 force=force,
                 answer_seconds=self._answer_seconds,
-                long_seconds=self._long_seconds,
+                long_seconds=LONG_FOR_A_SERVER_SECONDS if self._long_seconds is None else self._long_seconds,
             )
         finally:
-            self._asked = None
+            self._interrupt = None
             close = getattr(chunks, "close", None)
             if close is not None:
                 close()
@@ -231,7 +282,31 @@ class HttpBao:
         return call(self._connection(leader), "POST", path, token=token.value, body={})
 
     def _connection(self, leader: Leader) -> ServerConnection:
-        return ServerConnection(self._place(leader), self._settings, self._trust())
+        return self._connector(leader)()
+
+    def _connector(self, leader: Leader, *, for_route: bool = False) -> Callable[[], ServerConnection]:
+        """Gives new connections to the leader's address, all with one TLS context."""
+        place, context = self._place(leader), self._trust()
+
+        def connect() -> ServerConnection:
+            connection = ServerConnection(place, self._settings, context)
+            connection.pause = self._pause
+            if not for_route:
+                connection.is_balanced = partial(self._is_balanced, leader)
+            connection.on_handshake = self._note_chain
+            return connection
+
+        return connect
+
+    def _note_chain(self, connection: ssl.SSLSocket) -> None:
+        self._chain = expiries_of_chain(connection)
+
+    def _is_balanced(self, leader: Leader) -> bool:
+        """Whether the leader and other nodes answer at this address."""
+        try:
+            return not leader.standby and self.route(leader).balancing is not Balancing.NONE
+        except LeaderLostError:
+            return False  # the leader does not answer there, so asking again would not reach it
 
     def _trust(self) -> ssl.SSLContext:
         """The TLS context. The CA is read again for each call, because it may be replaced."""

@@ -6,9 +6,14 @@ import http.client
 import os
 import socket
 import ssl
+import time
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from bao_backup.adapters.openbao.proxy import Proxy, ProxyError, proxy_for
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
@@ -61,8 +66,13 @@ class ServerAddress:
         )
 
 
+def sleep(seconds: float, _why: str) -> None:
+    """The `pause` of a connection that belongs to no run."""
+    time.sleep(seconds)
+
+
 class ServerConnection(http.client.HTTPConnection):
-    """Connects to an IP address. TLS is verified against the server's name.
+    """Connects to an IP address, or through a proxy. TLS is verified against the server's name.
 
     Raises OSError and http.client.HTTPException unchanged (see `explain`), and ServerUntrustedError for a
     certificate that does not verify.
@@ -80,6 +90,24 @@ class ServerConnection(http.client.HTTPConnection):
         self.to_leader = False
         #: Whether `shut_down` was called, possibly before the connection existed.
         self.ended = False
+        #: Waits so many seconds for a rate limit, for this reason. It may raise to end the call.
+        self.pause: Callable[[float, str], None] = sleep
+        #: Finds out whether the address leads to several nodes.
+        self.is_balanced: Callable[[], bool] = lambda: False
+        #: Is told the connection after each TLS handshake.
+        self.on_handshake: Callable[[ssl.SSLSocket], None] = lambda _: None
+        #: The proxy, while the connection ends there and not at the server.
+        self._forwarder: Proxy | None = None
+
+    def putrequest(
+        self, method: str, url: str, skip_host: bool = False, skip_accept_encoding: bool = False
+    ) -> None:
+        """Begin a request for a path of the API, below the path of the address. Connect before."""
+        endpoint, proxy = self.place.endpoint, self._forwarder
+        origin = f"http://{endpoint.authority}" if proxy else ""
+        super().putrequest(method, origin + endpoint.prefix + url, skip_host, skip_accept_encoding)
+        for name, value in (proxy.headers if proxy else {}).items():
+            self.putheader(name, value)
 
     def connect(self) -> None:
         """Connect, with a TLS handshake for https."""
@@ -94,6 +122,7 @@ class ServerConnection(http.client.HTTPConnection):
         except OSError:
             self.close()
             raise
+        self.on_handshake(self.sock)
 
     def shut_down(self) -> None:
         """End the connection from any thread. A blocked read or write ends at once."""
@@ -104,8 +133,24 @@ class ServerConnection(http.client.HTTPConnection):
     def _reach(self) -> socket.socket:
         if self.place.endpoint.socket:
             return _open_socket(self.place.endpoint.socket, self.settings.connect_seconds)
-        reached = socket.create_connection((self.place.ip or self.host, self.port), self.timeout)
+        self._forwarder = None
+        proxy = proxy_for(self.place.endpoint, self.settings)
+        reached = self._reach_directly() if proxy is None else self._reach_through(proxy)
         reached.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return reached
+
+    def _reach_directly(self) -> socket.socket:
+        return socket.create_connection((self.place.ip or self.host, self.port), self.timeout)
+
+    def _reach_through(self, proxy: Proxy) -> socket.socket:
+        try:
+            reached = proxy.connect(self.place.endpoint, self.settings.connect_seconds)
+        except ProxyError:
+            if proxy.optional:
+                with suppress(OSError, UnicodeError):  # the proxy's error is the one to report
+                    return self._reach_directly()
+            raise
+        self._forwarder = proxy if proxy.forwards(self.place.endpoint) else None
         return reached
 
     def _untrusted(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
@@ -168,7 +213,7 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
         # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
-        why = "expected a PEM certificate, and its key without a password"
+        why = "expected a PEM certificate, and its key without a password, as ASCII text"
         if error.reason == "KEY_VALUES_MISMATCH":
             why = "the key belongs to another certificate"
         raise ConfigurationError(doing, why) from error
@@ -184,11 +229,12 @@ def trust(ca_file: str) -> ssl.SSLContext:
     """
     try:
         if ca_file and Path(ca_file).is_dir():  # as BAO_CAPATH names one
-            files = sorted(file for file in Path(ca_file).iterdir() if file.is_file())
-            texts = (file.read_text(encoding="ascii", errors="ignore") for file in files)
-            context = ssl.create_default_context(cadata="\n".join(["", *texts, ""]))
+            context = _trust_files(sorted(file for file in Path(ca_file).iterdir() if file.is_file()))
         else:
-            context = ssl.create_default_context(cafile=ca_file or None)
+            try:
+                context = ssl.create_default_context(cafile=ca_file or None)
+            except ssl.SSLError:  # OpenSSL reads more kinds of PEM from a file, but no UTF-16
+                context = _trust_files([Path(ca_file)])
     except ssl.SSLError as error:
         raise ConfigurationError(f"read the CA file {ca_file}", "it holds no PEM certificate") from error
     except OSError as error:
@@ -201,9 +247,16 @@ def trust(ca_file: str) -> ssl.SSLContext:
     return context
 
 
-def explain(error: OSError | http.client.HTTPException, seconds: float) -> str:
+def _trust_files(files: list[Path]) -> ssl.SSLContext:
+    texts = (decode_text(file.read_bytes(), "ignore").encode("ascii", "ignore").decode() for file in files)
+    return ssl.create_default_context(cadata="\n".join(["", *texts, ""]))
+
+
+def explain(error: OSError | http.client.HTTPException, seconds: float) -> str:  # noqa: PLR0911 - a table
     """Describe why a call got no response. `seconds` is its timeout."""
     match error:
+        case ProxyError():
+            return str(error)
         case TimeoutError():
             return f"no answer within {seconds:g} s"
         case socket.gaierror():

@@ -7,12 +7,23 @@ import ssl
 from collections.abc import Container
 from dataclasses import dataclass, replace
 
-from bao_backup.adapters.openbao.calls import Reply, exchange
+from bao_backup.adapters.openbao.calls import (
+    HEALTH,
+    LEADER,
+    NODES_BEHIND_AN_ADDRESS,
+    Reply,
+    ask_once,
+    headers,
+)
 from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, is_lasting
+from bao_backup.adapters.openbao.refusals import is_rate_limit, is_standby, is_turned_away, is_wrong_node
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.server import ServerUntrustedError
+from bao_backup.core.products import product_of_server
 from bao_backup.core.server.nodes import Leader, NodeState
 
+#: How often a probe waits for a proxy's rate limit, and for how many seconds.
+_PAUSES, _PAUSE = 2, 0.5
 #: https://openbao.org/api-docs/system/health/ ; 474 and 530 are Vault's: a standby without a connection to
 #: its leader, and a node that was removed from Raft.
 _STATES = {
@@ -64,8 +75,7 @@ def probe_health(
     """
     connection = ServerConnection(address, settings, context)
     try:
-        connection.connect()
-        answer = _judge(address, exchange(connection, "GET", "/v1/sys/health"))
+        answer = _judge(address, _get(connection, HEALTH))
         return _add_leader(answer, connection) if answer.state in details_of else answer
     except ServerUntrustedError as error:
         return HealthAnswer(address, error.why, untrusted=True)
@@ -77,14 +87,32 @@ def probe_health(
         connection.close()
 
 
+def _get(connection: ServerConnection, path: str) -> Reply:
+    """One request. A probe only waits briefly for a rate limit: whoever waits for a leader asks again."""
+    reply = ask_once(connection, "GET", path, None, headers(""))
+    for _ in range(_PAUSES):
+        # Earlier requests of this run may have used up a proxy's limit. A server's quota spares `sys/health`.
+        if not reply.proxy or not (is_turned_away(reply) or is_rate_limit(reply, health=path == HEALTH)):
+            break
+        connection.pause(_PAUSE, f"a proxy refuses a request to {connection.place}")
+        reply = ask_once(connection, "GET", path, None, headers(""))
+    return reply
+
+
 def _add_leader(answer: HealthAnswer, connection: ServerConnection) -> HealthAnswer:
     """Add the facts from `sys/leader` of the same node: its Raft index, the leader, and its term.
 
     https://openbao.org/api-docs/system/leader/
     """
-    try:
-        reply = exchange(connection, "GET", "/v1/sys/leader")
-    except (OSError, http.client.HTTPException, ServerUntrustedError):
+    for _ in range(NODES_BEHIND_AN_ADDRESS):
+        try:
+            reply = _get(connection, LEADER)
+        except (OSError, http.client.HTTPException, ServerUntrustedError):
+            return answer
+        # A load balancer may give this request to another node, even on the same connection.
+        if answer.state is not NodeState.ACTIVE or not (is_standby(reply) or is_wrong_node(reply)):
+            break
+    else:
         return answer
     body = reply.decode() if reply.status == 200 else {}
     index, address, since = (
@@ -102,16 +130,26 @@ def _judge(address: ServerAddress, reply: Reply) -> HealthAnswer:
     """Read a response of `sys/health`. The status code is the node's state, the body identifies the node."""
     health = reply.decode()
     if reply.status == 200 and health.get("sealed") is False and health.get("standby") is False:
+        version = str(health.get("version", ""))
         leader = Leader(
             address=address.endpoint.address,
             ip=address.ip,
-            version=str(health.get("version", "")),
+            version=version,
+            product=product_of_server(version, health),
             cluster_id=str(health.get("cluster_id", "")),
             cluster_name=str(health.get("cluster_name", "")),
         )
         return HealthAnswer(address, "active", NodeState.ACTIVE, leader, answered=True)
     if _WANTS_HTTPS in reply.body:
         why = "it speaks TLS: the address must begin with https://"
+        return HealthAnswer(address, why, NodeState.OTHER, answered=True, lasting=True)
+    if is_turned_away(reply):  # a sealed node also has 503
+        why = "a proxy answers 503: it reaches no server, or limits the rate"
+        return HealthAnswer(address, why, NodeState.OTHER, answered=True)
+    if is_rate_limit(reply, health=True):
+        return HealthAnswer(address, "a rate limit refuses the request", NodeState.OTHER, answered=True)
+    if address.endpoint.prefix and reply.status in (200, 404) and "sealed" not in health:
+        why = f"answers {reply.status}, and there is no API below the path {address.endpoint.prefix}"
         return HealthAnswer(address, why, NodeState.OTHER, answered=True, lasting=True)
     state, description = _STATES.get(reply.status, (NodeState.OTHER, f"answers {reply.describe().strip()}"))
     if reply.status == 200:

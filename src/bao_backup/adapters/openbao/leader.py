@@ -9,10 +9,14 @@ import threading
 import time
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
+
+from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS
 from bao_backup.adapters.openbao.connection import ServerAddress
 from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
+from bao_backup.adapters.openbao.proxy import proxy_for
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
@@ -20,6 +24,8 @@ from bao_backup.core.server.connection import Endpoint, parse_address
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
 _DOING = "find the active node of the cluster"
+#: After so many answers of sealed or removed nodes, or of a proxy, an address counts as such.
+_UNFIT_IN_A_ROW = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,19 +53,15 @@ def find_leader(
 ) -> Leader:
     """Ask every address, and each of its IP addresses, at the same time. Returns the first active node.
 
-    A standby may be one of several nodes behind a load balancer. If it names a leader with an address that is
-    not configured, its own address is asked again a few times.
+    An address may be a load balancer, so it is asked again while no leader has answered.
 
     Raises ServerUntrustedError if no address responded and at least one certificate did not verify,
     ServerAddressError if only another configuration helps, else LeaderError. Each error has the results of
     all addresses.
     """
-
-    def ask(address: ServerAddress) -> HealthAnswer:
-        return _ask_for_leader(address, endpoints, settings, context, {NodeState.STANDBY})
-
     answers: list[HealthAnswer] = []
-    for answer in _ask_all(endpoints, resolve, ask, 3 * settings.connect_seconds):
+    search = _Search(endpoints, settings, context, {NodeState.STANDBY})
+    for answer in _ask_all(endpoints, settings, resolve, search.ask, 3 * settings.connect_seconds):
         if answer.leader is not None:
             return answer.leader
         answers.append(answer)
@@ -67,21 +69,48 @@ def find_leader(
     raise _judge(answers, endpoints)
 
 
-def _ask_for_leader(
-    address: ServerAddress,
-    endpoints: Sequence[Endpoint],
-    settings: ServerAccess,
-    context: ssl.SSLContext,
-    details_of: Container[NodeState],
-) -> HealthAnswer:
-    """Ask a node. Repeat this if the address may be a load balancer, until the leader responds."""
-    answer = probe_health(address, settings, context, details_of)
-    if _leads_elsewhere(answer, endpoints):
-        for _ in range(NODES_BEHIND_AN_ADDRESS):
-            another = probe_health(address, settings, context, details_of)
-            if another.leader is not None:
-                return another
-    return answer
+class _Search:
+    """One round of questions to all addresses, each from its own thread."""
+
+    def __init__(
+        self,
+        endpoints: Sequence[Endpoint],
+        settings: ServerAccess,
+        context: ssl.SSLContext,
+        details_of: set[NodeState],
+    ) -> None:
+        self._endpoints = endpoints
+        self._probe = partial(probe_health, settings=settings, context=context)
+        self._details_of = details_of
+        self._end = time.monotonic() + settings.connect_seconds
+        self._found = threading.Event()
+
+    def ask(self, address: ServerAddress) -> HealthAnswer:
+        """The leader's answer if it is behind this address, else the most telling one of another node."""
+        best = answer = self._probe(address, details_of=self._details_of)
+        attempts = 1
+        while answer.leader is None and attempts < self._attempts(best, address):
+            if self._found.is_set() or time.monotonic() > self._end:
+                break
+            # One request for each standby from now on: with two, round robin may skip the leader every time.
+            known = {NodeState.STANDBY} if best.state is NodeState.STANDBY else set()
+            answer = self._probe(address, details_of=self._details_of - known)
+            attempts += 1
+            if answer.state in {NodeState.ACTIVE, NodeState.STANDBY} - known:
+                best = answer
+        if best.leader is not None:
+            self._found.set()
+        return best
+
+    def _attempts(self, answer: HealthAnswer, address: ServerAddress) -> int:
+        if answer.state in (NodeState.SEALED, NodeState.OTHER) and not answer.lasting:
+            return _UNFIT_IN_A_ROW
+        others = [endpoint for endpoint in self._endpoints if endpoint != address.endpoint]
+        if answer.state is NodeState.STANDBY and (
+            not answer.leader_address or _leads_elsewhere(answer, others)
+        ):
+            return NODES_BEHIND_AN_ADDRESS
+        return 1
 
 
 def _judge(answers: Sequence[HealthAnswer], endpoints: Sequence[Endpoint]) -> LeaderError:
@@ -115,12 +144,9 @@ def find_nodes(
     endpoints: Sequence[Endpoint], settings: ServerAccess, context: ssl.SSLContext, resolve: Resolve
 ) -> tuple[Node, ...]:
     """Ask every address, and each of its IP addresses, for its state. Sorted like the addresses."""
-
-    def ask(address: ServerAddress) -> HealthAnswer:
-        return _ask_for_leader(address, endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
-
+    search = _Search(endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
     # Two calls for each node. `find_leader` usually needs only one.
-    answers = list(_ask_all(endpoints, resolve, ask, 5 * settings.connect_seconds))
+    answers = list(_ask_all(endpoints, settings, resolve, search.ask, 5 * settings.connect_seconds))
     answers.sort(key=lambda answer: (endpoints.index(answer.address.endpoint), answer.address.ip))
     return tuple(
         Node(
@@ -137,8 +163,19 @@ def find_nodes(
     )
 
 
+def count_leader_once(nodes: Sequence[Node], balancers: Container[str]) -> tuple[Node, ...]:
+    """If the leader answers at an address of its own, a balancer that also reaches it is no second leader."""
+    own = any(node.leader and node.address not in balancers for node in nodes)
+    return tuple(
+        replace(node, state=NodeState.STANDBY, leader=None, leadership="", description="a load balancer")
+        if own and node.leader and node.address in balancers
+        else node
+        for node in nodes
+    )
+
+
 def _ask_all(
-    endpoints: Sequence[Endpoint], resolve: Resolve, ask: _Ask, timeout: float
+    endpoints: Sequence[Endpoint], settings: ServerAccess, resolve: Resolve, ask: _Ask, timeout: float
 ) -> Iterator[HealthAnswer]:
     """Yield the results as they arrive. Addresses without one after `timeout` seconds are unreachable.
 
@@ -147,7 +184,10 @@ def _ask_all(
     reports: _Reports = queue.SimpleQueue()
     waiting = {ServerAddress(endpoint) for endpoint in endpoints}
     for address in waiting:
-        threading.Thread(target=_look_up, args=(address, resolve, reports), daemon=True).start()
+        if address.endpoint.socket or proxy_for(address.endpoint, settings):  # a proxy resolves the name
+            reports.put(_ResolvedAddresses(address, (address,)))
+        else:
+            threading.Thread(target=_look_up, args=(address, resolve, reports), daemon=True).start()
     end = time.monotonic() + timeout
     while waiting:
         try:
@@ -171,9 +211,6 @@ def _report(address: ServerAddress, ask: _Ask, reports: _Reports) -> None:
 
 def _look_up(address: ServerAddress, resolve: Resolve, reports: _Reports) -> None:
     endpoint = address.endpoint
-    if endpoint.socket:
-        reports.put(_ResolvedAddresses(address, (address,)))
-        return
     try:
         found = resolve(endpoint.host, endpoint.port)
     except (OSError, UnicodeError):  # UnicodeError: not a valid DNS name

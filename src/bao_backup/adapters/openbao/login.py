@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from bao_backup.adapters.openbao.calls import Reply
 from bao_backup.adapters.openbao.refusals import read_refusal
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
@@ -178,8 +179,7 @@ def _read(server: ServerAccess, path: Path, what: str) -> str:
     doing, hint = f"read {what} from {path}", f"create the file, readable, or {_correct(server)}"
     try:
         with path.open("rb") as file:
-            # Some editors write a byte order mark.
-            content = file.read(_CREDENTIAL_LIMIT).decode("utf-8-sig").strip()
+            content = decode_text(file.read(_CREDENTIAL_LIMIT)).strip()
     except UnicodeDecodeError:
         raise LoginError(doing, "it is not text", hint=hint) from None  # the cause would quote the credential
     except OSError as error:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import http.client
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
@@ -11,7 +11,7 @@ from bao_backup.adapters.openbao.calls import Reply, call
 from bao_backup.adapters.openbao.connection import ServerConnection, explain
 from bao_backup.adapters.openbao.refusals import is_unknown_token, read_refusal
 from bao_backup.core.bounds import bounded_time
-from bao_backup.core.errors.server import LeaderLostError, LoginError, UnknownTokenError
+from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
 from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.snapshot.contents import Seal
 
@@ -138,24 +138,6 @@ def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | N
     if reply.status != 200 or not isinstance(servers, list):
         return None
     return tuple(str(server.get("address", "")) for server in servers if isinstance(server, dict))
-
-
-def renew_if_periodic(connect: Callable[[], ServerConnection], token: str) -> None:
-    """Renew the token if it is periodic. Such a token is valid as long as it is renewed in time.
-
-    https://openbao.org/api-docs/auth/token/ ; raises LoginError if the token may not renew itself.
-    """
-    try:
-        found = call(connect(), "GET", "/v1/auth/token/lookup-self", token=token).decode().get("data")
-        if not isinstance(found, dict) or not found.get("period"):
-            return
-        reply = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
-    except (OSError, http.client.HTTPException):
-        return  # the next run renews it
-    if reply.status != 200:
-        hint = 'the policy needs: path "auth/token/renew-self" { capabilities = ["update"] }'
-        why = f"it is periodic and must be renewed: the server answers {reply.describe((token,))}"
-        raise LoginError("renew the configured token", why, hint=hint)
 
 
 def _ask(

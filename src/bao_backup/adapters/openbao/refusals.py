@@ -1,12 +1,12 @@
 """Translates refusals of the server: an unknown token, a quota, a standby, an internal error.
 
 This is the only module that reads the texts of the server's errors. They are those of OpenBao 2.6.2 and 2.7.2
-and of Vault 1.21.2 (tests/servers/openbao).
+and of Vault (tests/servers/openbao).
 """
 
 from __future__ import annotations
 
-from bao_backup.adapters.openbao.calls import BALANCER, Reply
+from bao_backup.adapters.openbao.reply import Reply
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import (
     LeaderLostError,
@@ -16,8 +16,21 @@ from bao_backup.core.errors.server import (
     UnknownTokenError,
 )
 
+#: The hint if a standby responds instead of the leader.
+BALANCER = (
+    "a standby answered: look for an election in the server's log; if there is a load balancer in "
+    "front of the servers, give each server's own address"
+)
 #: Errors with the status 500 from a node that has just lost its leadership, or is sealing itself.
 _LEADERSHIP_ENDED = ("not active", "no active", "context canceled", "is sealed", "shutting down")
+#: The parts of an error, and the setting of the listener that causes it.
+_LISTENER_LIMITS = (
+    (("request body too large",), "max_request_size"),
+    (("failed to read", "i/o timeout"), "http_read_timeout"),
+    (("context deadline exceeded",), "max_request_duration"),
+)
+#: Errors of a node that has not begun to handle a request, by their status.
+_NOT_FORWARDED = {500: ("active cluster node not found",), 503: ("is sealed", "no active")}
 
 
 def read_refusal(doing: str, reply: Reply, secrets: tuple[str, ...] = ()) -> BaoBackupError | None:
@@ -31,16 +44,23 @@ def read_refusal(doing: str, reply: Reply, secrets: tuple[str, ...] = ()) -> Bao
     why = f"it answers {reply.describe(secrets)}"
     if is_unknown_token(reply):
         return UnknownTokenError(doing, f"the server does not know the token ({reply.describe(secrets)})")
-    if is_quota(reply):
-        return ServerThrottledError(doing, why, retry_after=_retry_after(reply))
+    if is_rate_limit(reply):
+        return ServerThrottledError(doing, why, retry_after=retry_after(reply))
     if reply.status == 404 and any("unsupported path" in error for error in _errors(reply)):
         # `sys/storage/raft` only exists with Raft storage.
         return NoSnapshotsError(doing, f"the server's storage has no snapshots ({reply.describe(secrets)})")
     if reply.status == 500 and not _is_leadership_lost(reply):
-        return ServerFailedError(doing, why)
+        return ServerFailedError(doing, why, hint=listener_hint(reply) or None)
     if reply.status < 500 and is_not_serving(reply.status):
         return LeaderLostError(doing, why, hint=BALANCER)
     return LeaderLostError(doing, why) if reply.status >= 500 else None
+
+
+def listener_hint(reply: Reply) -> str:
+    """The hint for a request that a limit of the server's listener has ended. Empty for other responses."""
+    errors = " ".join(_errors(reply))
+    settings = [setting for signs, setting in _LISTENER_LIMITS if all(sign in errors for sign in signs)]
+    return f"raise {settings[0]} in the listener of the server's configuration" if settings else ""
 
 
 def is_not_serving(status: int) -> bool:
@@ -60,16 +80,36 @@ def is_unknown_token(reply: Reply) -> bool:
     return errors[0] == "permission denied" or "invalid token" in errors[0]
 
 
-def is_quota(reply: Reply) -> bool:
-    """Whether a 429 is about a quota. `sys/health` and proxies use 429 for a standby."""
-    return reply.status == 429 and any("quota" in error or "rate limit" in error for error in _errors(reply))
+def is_rate_limit(reply: Reply, *, health: bool = False) -> bool:
+    """Whether a quota or a proxy refuses the request. `sys/health` also has 429 for a standby."""
+    if reply.status != 429:
+        return False
+    return not health or bool(_errors(reply)) or reply.headers.get_content_type() == "text/html"
+
+
+def is_turned_away(reply: Reply) -> bool:
+    """Whether nginx has not passed the request on. By default, its rate limit answers 503 and not 429."""
+    return reply.status == 503 and b"<title>503 Service Temporarily Unavailable</title>" in reply.body
+
+
+def is_standby(reply: Reply) -> bool:
+    """Whether this answer to `sys/leader` is that of a standby. Some versions leave `is_self` out then."""
+    body = reply.decode()
+    return body.get("ha_enabled") is True and body.get("is_self") is not True
+
+
+def is_wrong_node(reply: Reply) -> bool:
+    """Whether a node did nothing with the request, because it is sealed or cannot forward it."""
+    if reply.status in (500, 503):
+        return any(sign in error for error in _errors(reply) for sign in _NOT_FORWARDED[reply.status])
+    return reply.status == 307
 
 
 def _is_leadership_lost(reply: Reply) -> bool:
     return any(sign in error for error in _errors(reply) for sign in _LEADERSHIP_ENDED)
 
 
-def _retry_after(reply: Reply) -> float:
+def retry_after(reply: Reply) -> float:
     """Seconds of the header `Retry-After`. 0 without it: servers only send it if configured to."""
     text = reply.headers.get("retry-after", "")
     return float(text) if text.isascii() and text.isdigit() else 0.0

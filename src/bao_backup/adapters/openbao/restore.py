@@ -19,7 +19,7 @@ from typing import cast
 
 from bao_backup.adapters.openbao.calls import Reply, connect_to_leader, headers
 from bao_backup.adapters.openbao.connection import ServerConnection, explain
-from bao_backup.adapters.openbao.refusals import read_refusal
+from bao_backup.adapters.openbao.refusals import is_turned_away, listener_hint, read_refusal
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import (
     RestoreCutOffError,
@@ -27,7 +27,7 @@ from bao_backup.core.errors.restore import (
     RestoreRefusedError,
     RestoreUnknownError,
 )
-from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 
 PATH, FORCE_PATH = "sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"
 #: The number of bytes that are held back until the source has ended. It is more than the last member of an
@@ -176,6 +176,8 @@ class _RestoreRequest:
             return
         if reply.status < 300:
             raise self._unknown(f"{why}, which is no answer to a snapshot")
+        if is_turned_away(reply):
+            raise ServerThrottledError(self._doing, why, retry_after=0.0)
         if reply.status >= 500 and self._ending and not isinstance(reply.decode().get("errors"), list):
             # Not a response of the server: a proxy replaced it, so the outcome is unknown.
             raise self._unknown(why)
@@ -188,8 +190,10 @@ class _RestoreRequest:
             policy = f'the policy needs: path "{self._path}" {{ capabilities = ["update"] }}'
             hint = f"{policy}, and the token must be of the root namespace"
             return RestoreDeniedError(self._doing, why, hint=hint)
+        if limit := listener_hint(reply):
+            return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit}")
         if reply.status == _TOO_LARGE:
-            hint = "look for a proxy in between that limits the size of requests"
+            hint = "raise the limit of a proxy in between (client_max_body_size), or max_request_size"
             return RestoreRefusedError(self._doing, why, hint=hint)
         # A server also responds with 500 to a body that it cannot read.
         if refusal is not None and reply.status != 500:

@@ -1,7 +1,7 @@
 """Makes a root token from unseal keys, without a login.
 
 In OpenBao 2.6 and 2.7, the program `bao operator generate-root` uses endpoints that require a token. The two
-calls here require none, if the server's listener allows that.
+calls here require none, if the server's configuration allows that. Vault 2 needs such a setting, too.
 https://openbao.org/api-docs/system/generate-root/
 """
 
@@ -18,14 +18,13 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError
+from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import Leader
 
 _PATH = "/v1/sys/generate-root"
-_CLOSED = (
-    "write disable_unauthed_generate_root_endpoints = false into the listener of the server's configuration, "
-    "start it again, unseal it, and take the line out afterwards"
-)
+_IN_OPENBAO = "disable_unauthed_generate_root_endpoints = false into the listener"
+_IN_VAULT = 'enable_unauthenticated_access = ["generate-root"] at the top level'
 _OPEN = "let it end, or cancel it: run this again with --cancel-open"
 
 
@@ -38,6 +37,7 @@ class RootTokenMaker:
     def __init__(self, leader: Leader, settings: ServerAccess, *, cancel_open: bool = False) -> None:
         self._cancel_open = cancel_open
         self._address = ServerAddress(parse_address(leader.address), leader.ip)
+        self._leader = leader
         self._settings = settings
         self._doing = f"make a root token at {leader.address}"
 
@@ -90,7 +90,7 @@ class RootTokenMaker:
     def _refusal(self, reply: Reply, share: str) -> Exception:
         why = f"it answers {reply.describe((share,) if share else ())}"
         if reply.status in (403, 405):
-            return ConfigurationError(self._doing, why, hint=_CLOSED)
+            return ConfigurationError(self._doing, why, hint=_how_to_allow(self._leader))
         hint = "give the keys that open the server now (with an automatic seal the recovery keys), each once"
         return LoginError(self._doing, why, hint=hint)
 
@@ -104,3 +104,17 @@ class RootTokenMaker:
                 return token
         hint = "run this again with the server's own address, without a proxy in between"
         raise LoginError(self._doing, "its answer has no token that fits this attempt", hint=hint)
+
+
+def _how_to_allow(server: Leader) -> str:
+    """What to do if this product and version refuses the calls without a token."""
+    if server.product == VAULT and server.version.startswith(("0.", "1.")):
+        return (
+            f"Vault {server.version} needs no token for this: use the server's own address, without a proxy"
+        )
+    both = f"{_IN_OPENBAO} (OpenBao), or {_IN_VAULT} (Vault)"
+    setting = {OPENBAO: _IN_OPENBAO, VAULT: _IN_VAULT}.get(server.product, both)
+    return (
+        f"write {setting} of the server's configuration, start it again, unseal it, and take the line out"
+        " afterwards"
+    )

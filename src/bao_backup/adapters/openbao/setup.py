@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import http.client
 from base64 import b64decode, b64encode
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Generator, Iterator, Mapping
+from contextlib import closing, contextmanager
 from typing import Any
 from urllib.parse import quote
 
@@ -14,12 +14,13 @@ from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnecti
 from bao_backup.adapters.openbao.health import probe_health
 from bao_backup.adapters.openbao.restore import send
 from bao_backup.adapters.openbao.root_token import RootTokenMaker
-from bao_backup.adapters.openbao.snapshot import HttpSnapshot, begin
+from bao_backup.adapters.openbao.snapshot.stream import begin
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.errors.restore import RestoreUnknownError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
+from bao_backup.core.errors.restore import RestoreRefusedError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
@@ -40,55 +41,86 @@ class HttpServerSetup:
             connect_seconds=30.0,
         )
         self._token = ""
+        self._trust = trust("")  # slow to make, and of no use on a socket
+
+    @property
+    def token(self) -> str:
+        """The root token of the last login."""
+        return self._token
 
     def state(self) -> NodeState:
-        return probe_health(self._address, self._settings, trust("")).state
+        return probe_health(self._address, self._settings, self._trust).state
 
-    def initialise(self) -> None:
+    def initialise(self) -> bytes:
         """https://openbao.org/api-docs/system/init/ ."""
         shares = {"secret_shares": 1, "secret_threshold": 1}
         keys = self._ask("initialise the drill's server", "PUT", "/v1/sys/init", shares)
         self._token = str(keys["root_token"])
-        self.unseal(b64decode(keys["keys_base64"][0]))
+        key = b64decode(keys["keys_base64"][0])
+        self.unseal(key)
+        return key
 
     def unseal(self, key: bytes) -> None:
         """https://openbao.org/api-docs/system/unseal/ ."""
-        doing = "unseal the drill's server"
-        status = self._ask(doing, "PUT", "/v1/sys/unseal", {"key": b64encode(key).decode()})
-        if status.get("sealed") is not False:
+        self._unseal("unseal the drill's server", "/v1/sys/unseal", key)
+
+    def unseal_namespace(self, path: str, key: bytes) -> None:
+        self._unseal(f"unseal the namespace {path} in the drill's server", _in_parent(path, "{}/unseal"), key)
+
+    def unlock_namespace(self, path: str) -> None:
+        """A root token needs no unlock key."""
+        doing = f"unlock the namespace {path} in the drill's server"
+        self._ask(doing, "PUT", _in_parent(path, "api-lock/unlock/{}"), {})
+
+    def _unseal(self, doing: str, path: str, key: bytes) -> None:
+        status = self._ask(doing, "PUT", path, {"key": b64encode(key).decode()})
+        if status.get("data", status).get("sealed") is not False:
             raise DrillFailedError(doing, "it is still sealed after it received its key")
 
     def log_in(self, key: bytes) -> None:
         leader = Leader(address=self._address.endpoint.address)
-        with _as_failure("log in to the drill's server"):
+        try:
             self._token = RootTokenMaker(leader, self._settings).make(lambda _number, _required: key)
+        except (LeaderError, LoginError, ConfigurationError) as error:
+            raise DrillInconclusiveError("log in to the drill's server", error.why) from error
 
     def load(self, chunks: Iterator[bytes], size: int) -> None:
         with _as_failure("load the backup into the drill's server"):
             send(self._connection(), self._token, chunks, size, force=True, answer_seconds=_ANSWER_SECONDS)
 
-    def snapshot(self) -> HttpSnapshot:
-        with _as_failure("read the data of the drill's server"):
-            return begin(self._connection(), self._token, self._settings.stall_seconds)
+    def snapshot(self) -> Generator[bytes, None, None]:
+        with (
+            _as_failure("read the data of the drill's server"),
+            closing(begin(self._connection(), self._token, self._settings.stall_seconds)) as stream,
+        ):
+            yield from stream
+
+    def ask_mount(self, mount: Mount) -> str:
+        """Every plugin answers `path-help` by itself, whatever its type, and calls nobody for that."""
+        path = mount.full_path
+        reply = self._call(f"ask the drill's server for {path}", "GET", f"/v1/{quote(path)}?help=1")
+        return "" if reply.status == 200 else reply.describe()
 
     def read_secret(self, mount: Mount, name: str) -> Mapping[str, Any] | None:
         """https://openbao.org/api-docs/secret/kv/ ."""
         folder = "data/" if mount.version == 2 else ""
-        path = f"/v1/{quote(mount.namespace + mount.path + folder + name)}"
-        doing = f"read {mount.namespace}{mount.path}{name} from the drill's server"
+        path = f"/v1/{quote(mount.full_path + folder + name)}"
+        doing = f"read {mount.full_path}{name} from the drill's server"
         reply = self._call(doing, "GET", path)
         if reply.status == 404:
             return None
         if reply.status != 200:
             raise DrillFailedError(doing, f"it answers {reply.describe()}")
         body: Any = reply.decode()
+        if "data" not in body:  # `call` reads no more
+            raise DrillInconclusiveError(doing, "its answer is over 1 MiB: choose a smaller secret")
         fields: dict[str, Any] = body["data"]["data"] if mount.version == 2 else body["data"]
         return fields
 
     def _ask(self, doing: str, method: str, path: str, body: Mapping[str, object]) -> dict[str, Any]:
         """The JSON of the response. Raises DrillFailedError if the call fails."""
         reply = self._call(doing, method, path, body)
-        if reply.status != 200:
+        if reply.status not in (200, 204):
             raise DrillFailedError(doing, f"it answers {reply.describe()}")
         return reply.decode()
 
@@ -96,16 +128,24 @@ class HttpServerSetup:
         try:
             return call(self._connection(), method, path, token=self._token, body=body)
         except (OSError, http.client.HTTPException) as error:
-            raise DrillFailedError(doing, explain(error, self._settings.connect_seconds)) from error
+            raise DrillInconclusiveError(doing, explain(error, self._settings.connect_seconds)) from error
 
     def _connection(self) -> ServerConnection:
-        return ServerConnection(self._address, self._settings, trust(""))
+        return ServerConnection(self._address, self._settings, self._trust)
+
+
+def _in_parent(namespace: str, form: str) -> str:
+    """The path of a call about a namespace, which its parent answers. `form` takes the namespace's name."""
+    parent, slash, name = namespace.rstrip("/").rpartition("/")
+    return quote(f"/v1/{parent}{slash}sys/namespaces/{form.format(name)}")
 
 
 @contextmanager
 def _as_failure(doing: str) -> Iterator[None]:
-    """Turn errors of the server into a failed drill. Errors of the backup's store stay as they are."""
+    """Turn errors of the server into those of the port. Errors of the backup's store stay as they are."""
     try:
         yield
-    except (LeaderError, LoginError, SnapshotError, RestoreUnknownError) as error:
+    except RestoreRefusedError as error:
         raise DrillFailedError(doing, error.why, details=error.details) from error
+    except (LeaderError, LoginError, SnapshotError, RestoreUnknownError) as error:
+        raise DrillInconclusiveError(doing, error.why, details=error.details) from error

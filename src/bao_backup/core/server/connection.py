@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
+from functools import lru_cache
 from urllib.parse import urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -15,6 +17,10 @@ IN_CLEAR = (
     "login and its token; use https"
 )
 _DEFAULT_PORTS = {"http": 80, "https": 443}
+#: The path of an address, if a proxy publishes the server below one.
+PATH_PREFIX = r"(/[-A-Za-z0-9._~%+:=/]*)?"
+#: The variable in which `browse` names its server again, so that scripts and our commands can recognise it.
+BROWSING = "BAO_BACKUP_BROWSING"
 _UNIX = "unix://"
 _EXPECTED = "it is not a URL like https://host:8200 or unix:///run/openbao.sock"
 #: The keys of a Secret of the type kubernetes.io/tls.
@@ -33,11 +39,18 @@ class Endpoint(Value, frozen=True, kw_only=True):
     tls: bool
     #: The path of the Unix socket that the server listens on; empty for TCP.
     socket: str = ""
+    #: The path below which a proxy publishes the server, such as "/vault". Empty for none.
+    prefix: str = ""
+
+    @property
+    def authority(self) -> str:
+        """Host and port, as in a URL."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
     def place(self) -> tuple[str, int, str]:
         """The same text for all spellings of an address."""
-        return self.host, self.port, self.socket
+        return self.host, self.port, self.socket or self.prefix
 
 
 def usable_endpoints(addresses: Iterable[str], *, allow_insecure: bool) -> tuple[Endpoint, ...]:
@@ -60,8 +73,9 @@ def warnings_about(addresses: Iterable[str], *, allow_insecure: bool) -> tuple[s
     return (IN_CLEAR,) if exposed else ()
 
 
+@lru_cache(maxsize=128)
 def parse_address(address: str) -> Endpoint:
-    """Split an address into scheme, host and port, or the path of a socket.
+    """Split an address into scheme, host, port and path prefix, or the path of a socket.
 
     Raises ConfigurationError, which repeats the address unless it holds a user name or password.
     """
@@ -77,12 +91,16 @@ def parse_address(address: str) -> Endpoint:
         raise ConfigurationError(doing, _EXPECTED)
     if "@" in parts.netloc:
         raise ConfigurationError(doing, "it holds a user name; credentials belong into spec.backup.auth")
-    if parts.path not in ("", "/") or parts.query or parts.fragment:
-        raise ConfigurationError(doing, "only scheme, host and port are allowed, nothing after them")
+    if parts.query or parts.fragment or not re.fullmatch(PATH_PREFIX, parts.path):
+        raise ConfigurationError(doing, "only scheme, host, port and a plain path are allowed")
     if port == 0:
         raise ConfigurationError(doing, "no server listens on port 0")
     return Endpoint(
-        address=address, host=host, port=port or _DEFAULT_PORTS[parts.scheme], tls=parts.scheme == "https"
+        address=address,
+        host=host,
+        port=port or _DEFAULT_PORTS[parts.scheme],
+        tls=parts.scheme == "https",
+        prefix=parts.path.rstrip("/"),
     )
 
 

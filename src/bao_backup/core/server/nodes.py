@@ -15,8 +15,12 @@ class Leader(Value, frozen=True, kw_only=True):
     #: The IP address that responded.
     ip: str = ""
     version: str = ""
+    #: "OpenBao" or "Vault". Empty if it is unknown.
+    product: str = ""
     cluster_id: str = ""
     cluster_name: str = ""
+    #: Whether this is a standby that forwards requests, because the leader's address is not configured.
+    standby: bool = False
 
 
 class NodeState(StrEnum):

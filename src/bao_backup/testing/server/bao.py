@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.restore import RestoreDeniedError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError, SnapshotDeniedError
+from bao_backup.core.schedule.expiry import Lifetimes
 from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.testing.server.cluster import FORCE_PATH, MARKER_PATH, RESTORE_PATH, MemoryCluster
 from bao_backup.testing.server.fault import BaoFault, Method, happen
@@ -44,6 +46,21 @@ class MemoryBao:
         self.streams: list[MemorySnapshot] = []
         #: The restores so far, the newest last.
         self.restores: list[MemoryRestore] = []
+
+    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+        """This cluster has no rate limit, so no call waits."""
+
+    def route(self, leader: Leader) -> Route:
+        """Each address is one node."""
+        self._require_leader(f"find out whether {leader.address} is one node", leader)
+        return Route(advertised=True)
+
+    def lifetimes(self) -> Lifetimes:
+        """This cluster has no certificates, and its tokens do not expire."""
+        return Lifetimes()
+
+    def prefer(self, address: str) -> None:
+        """Each node has one address, so their order does not matter."""
 
     def find_leader(self) -> Leader:
         """The active node. Raises LeaderError with the states of all nodes."""

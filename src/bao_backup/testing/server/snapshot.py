@@ -6,6 +6,7 @@ import threading
 from collections.abc import Iterator
 
 from bao_backup.core.errors.server import SnapshotCutOffError, SnapshotStalledError
+from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.testing.server.cluster import MemoryCluster
 from bao_backup.testing.server.fault import BaoFault, happen
 
@@ -24,6 +25,8 @@ class MemorySnapshot:
         self._stall_seconds = stall_seconds
         self._closed = threading.Event()
         self._given = 0
+        self.leader_check = LeaderCheck(index=cluster.applied_index)
+        self.dropped = 0
         #: Set when the stream stalls, so that a test can continue.
         self.stalled = threading.Event()
 

@@ -5,21 +5,22 @@ from __future__ import annotations
 import http.client
 import socket
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 
-from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS, Reply, headers
-from bao_backup.adapters.openbao.chunked import ChunkedBody
+from bao_backup.adapters.openbao.calls import SNAPSHOT, Reply, Retries, headers
 from bao_backup.adapters.openbao.connection import ServerConnection, explain, shut_down
 from bao_backup.adapters.openbao.refusals import read_refusal
+from bao_backup.adapters.openbao.snapshot.chunked import ChunkedBody
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import (
     LeaderLostError,
     SnapshotCutOffError,
     SnapshotDeniedError,
     SnapshotError,
     SnapshotStalledError,
+    WrongNodeError,
 )
 
-PATH = "/v1/sys/storage/raft/snapshot"
 _CHUNK = 1 << 20
 #: The maximum size of a TLS record. With a smaller buffer, a record takes two reads.
 _RECORD = 1 << 14
@@ -46,7 +47,7 @@ class HttpSnapshot:
         self._closed = False
         self._reading = False
 
-    def __iter__(self) -> Iterator[bytes]:
+    def __iter__(self) -> Generator[bytes, None, None]:
         """Fresh chunks of at most 1 MiB.
 
         Raises SnapshotStalledError, SnapshotCutOffError, and SnapshotError for an empty body.
@@ -160,24 +161,29 @@ def begin(connection: ServerConnection, token: str, stall_seconds: float) -> Htt
     Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError or SnapshotError.
     """
     doing = f"read the snapshot of {connection.place}"
-    for last in (*[False] * (NODES_BEHIND_AN_ADDRESS - 1), True):
+    retries = Retries(connection, "GET", SNAPSHOT, token)
+    while True:
         try:
             connection.connect()
         except OSError as error:
             raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
         stream_socket: socket.socket = connection.sock
         try:
+            if connection.ended:
+                raise LeaderLostError(doing, "this side closed the connection")
             response = _ask(doing, connection, token, stall_seconds)
-            # Vault's standbys redirect. Behind a load balancer the next connection may reach the leader.
-            if last or not 300 <= response.status < 400:
-                _check(doing, response, token)
+            if response.status == 200:
+                _check_type(doing, response)
+                # From here on the stream owns the socket, and closes it only when no read is under way.
+                connection.sock = None
                 return HttpSnapshot(doing, stream_socket, response, stall_seconds)
+            reply = _read_refusal(response)
         except BaseException:
             connection.close()
             raise
-        response.close()
         connection.close()
-    raise AssertionError("unreachable")
+        if not retries.wanted_after(reply):
+            raise _error(doing, reply, token, balanced=reply.status == 307 and connection.is_balanced())
 
 
 def _ask(
@@ -186,7 +192,7 @@ def _ask(
     connection.sock.settimeout(stall_seconds)
     connection.response_class = http.client.HTTPResponse  # a stream may take until the deadline of its run
     try:
-        connection.request("GET", PATH, headers=headers(token))
+        connection.request("GET", SNAPSHOT, headers=headers(token))
         response = connection.getresponse()
     except TimeoutError as error:
         raise SnapshotStalledError(doing, explain(error, stall_seconds)) from error
@@ -197,21 +203,29 @@ def _ask(
     return response
 
 
-def _check(doing: str, response: http.client.HTTPResponse, token: str) -> None:
-    """Raise an error if the response is not a snapshot."""
-    if response.status == 200:
-        kind = response.headers.get_content_type()
-        if kind != "application/gzip":
-            raise SnapshotError(doing, f"it sent {kind}, not a snapshot", hint="look for a proxy in between")
-        return
-    try:
-        reply = Reply(response.status, response.headers, response.read(_ANSWER_LIMIT))
-    except (OSError, http.client.HTTPException):
-        reply = Reply(response.status, response.headers, b"")
+def _check_type(doing: str, response: http.client.HTTPResponse) -> None:
+    kind = response.headers.get_content_type()
+    if kind != "application/gzip":
+        response.close()
+        raise SnapshotError(doing, f"it sent {kind}, not a snapshot", hint="look for a proxy in between")
+
+
+def _read_refusal(response: http.client.HTTPResponse) -> Reply:
+    with response:
+        try:
+            return Reply(response.status, response.headers, response.read(_ANSWER_LIMIT))
+        except (OSError, http.client.HTTPException):
+            return Reply(response.status, response.headers, b"")
+
+
+def _error(doing: str, reply: Reply, token: str, *, balanced: bool) -> BaoBackupError:
+    """The error for a response that is not a snapshot."""
     why = f"it answers {reply.describe((token,))}"
+    if balanced:
+        return WrongNodeError(doing, f"a load balancer gave each request to a standby: {why}")
     if refusal := read_refusal(doing, reply, (token,)):
-        raise refusal
+        return refusal
     if reply.status == 403:
         hint = f"{SnapshotDeniedError.default_hint}, and the token must be of the root namespace"
-        raise SnapshotDeniedError(doing, why, hint=hint)
-    raise SnapshotError(doing, why)
+        return SnapshotDeniedError(doing, why, hint=hint)
+    return SnapshotError(doing, why)

@@ -1,0 +1,68 @@
+"""Decides from a snapshot's `meta.json` whether it holds the leader's data.
+
+An OpenBao standby answers a snapshot request with its own data, and so does a node that was removed from
+Raft. Behind a load balancer nothing but the data shows which node answered
+(docs/decisions/0029-load-balancers.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from bao_backup.core.values import Value
+
+
+class LeaderPosition(Value, frozen=True, kw_only=True):
+    """The leader's place in the Raft log, from its own answer to `sys/leader`."""
+
+    applied: int
+    #: The newest entry of its log. No node of the cluster has applied a later one.
+    last: int
+    #: Its host and port in the Raft configuration. Empty if the server redacts addresses.
+    raft_address: str = ""
+
+    def is_missing_from(self, members: Iterable[str]) -> bool:
+        """Whether a Raft configuration lacks this leader. A changed `cluster_addr` also causes that."""
+        return bool(self.raft_address) and self.raft_address not in members
+
+
+class LeaderCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """Whether a snapshot was shown to hold the leader's data."""
+
+    #: The Raft index that the leader had applied just before the snapshot. None if it could not be learned.
+    index: int | None = None
+    #: Why it could not be learned.
+    problem: str = ""
+
+    def describe(self) -> str:
+        """The result, for people."""
+        return (
+            f"not checked: {self.problem}"
+            if self.index is None
+            else f"up to Raft index {self.index} or later"
+        )
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The warning about a snapshot that was not checked."""
+        if self.index is not None:
+            return ()
+        return (
+            (
+                f"the leader's Raft index could not be learned ({self.problem}), so the snapshot may hold a "
+                "standby's older data: let GET /v1/sys/leader reach the servers"
+            ),
+        )
+
+
+def why_not_leaders(index: int, before: LeaderPosition, ask_again: Callable[[], LeaderPosition]) -> str:
+    """Why a snapshot with this Raft index does not hold the leader's data. Empty if it does.
+
+    The cluster's id is encrypted in a snapshot. But the index of this cluster's snapshot lies between the
+    leader's positions before and after the request, and that of another cluster only does so by chance.
+    """
+    if index < before.applied:
+        return f"its Raft index is {index}, and the leader had applied {before.applied}"
+    if index > before.last and index > (last := ask_again().last):
+        return f"it is of another cluster: its Raft index is {index}, and the leader's log ends at {last}"
+    return ""

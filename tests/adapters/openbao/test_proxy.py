@@ -1,0 +1,133 @@
+"""The proxy variables of the servers' own clients."""
+
+from __future__ import annotations
+
+import os
+import socket
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+from tests.adapters.openbao.clients import settings_for
+from tests.adapters.scripted import HEALTHY, ScriptedServer, reply
+from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.proxies.forward_proxy import ForwardProxy
+
+from bao_backup.adapters.openbao import HttpBao
+from bao_backup.adapters.openbao.proxy import proxy_for
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.server import LeaderError
+from bao_backup.core.server.connection import parse_address
+
+ACTIVE = {"/below/v1/sys/health": reply(200, HEALTHY)}
+
+
+@pytest.fixture(autouse=True)
+def _without_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in list(os.environ):
+        if "_PROXY" in name.upper():
+            monkeypatch.delenv(name)
+
+
+@pytest.mark.parametrize(
+    ("variables", "address", "from_shell", "chosen"),
+    [
+        ("HTTPS_PROXY", "https://bao", True, "HTTPS_PROXY"),
+        ("https_proxy", "https://bao", True, "https_proxy"),
+        ("HTTPS_PROXY HTTP_PROXY", "http://bao", True, "HTTP_PROXY"),
+        ("HTTPS_PROXY", "https://bao", False, None),  # in a document's runs it is for the store
+        ("HTTPS_PROXY", "https://127.0.0.1", True, None),
+        ("HTTPS_PROXY NO_PROXY", "https://bao", True, None),
+        ("ALL_PROXY", "https://bao", True, None),
+        ("VAULT_HTTP_PROXY HTTPS_PROXY NO_PROXY", "https://bao", False, "VAULT_HTTP_PROXY"),
+        ("BAO_HTTP_PROXY VAULT_PROXY_ADDR", "https://127.0.0.1", True, "VAULT_PROXY_ADDR"),
+        ("BAO_PROXY_ADDR VAULT_PROXY_ADDR", "https://bao", True, "BAO_PROXY_ADDR"),
+        ("BAO_PROXY_ADDR", "unix:///run/bao", True, None),
+    ],
+)
+def test_which_variable(variables, address, from_shell, chosen, monkeypatch, tmp_path) -> None:
+    """The order is that of the server's client."""
+    for name in variables.split():
+        monkeypatch.setenv(name, "bao" if name == "NO_PROXY" else "proxy:3128")
+    proxy = proxy_for(parse_address(address), replace(settings_for(folder=tmp_path), from_shell=from_shell))
+    assert (proxy and proxy.variable) == chosen
+
+
+@pytest.mark.parametrize(
+    "url", ["https://a:secret@proxy", "http://a:secret@proxy:port", "http://a:secret@proxy"]
+)
+def test_unusable(url: str, monkeypatch, tmp_path) -> None:
+    """An unsupported or invalid URL, and a token in plain HTTP to another machine."""
+    monkeypatch.setenv("BAO_PROXY_ADDR", url)
+    settings = settings_for("http://127.0.0.1:1", folder=tmp_path)
+    settings = replace(settings, connection=replace(settings.connection, allow_insecure=False))
+    with pytest.raises(ConfigurationError, match="BAO_PROXY_ADDR") as caught:
+        HttpBao(settings).find_leader()
+    assert "secret" not in caught.value.message
+
+
+@pytest.mark.parametrize(("scheme", "method"), [("http", "GET"), ("https", "CONNECT")])
+def test_through_an_http_proxy(scheme: str, method: str, monkeypatch, tmp_path: Path) -> None:
+    """Only the proxy knows the name, and the certificate is the server's."""
+    authority = Authority(tmp_path / "ca")
+    context = authority.server_context("bao", ("bao.test",)) if scheme == "https" else None
+    with ScriptedServer(ACTIVE, context) as server, ForwardProxy(server.url) as proxy:
+        monkeypatch.setenv("VAULT_PROXY_ADDR", proxy.url)
+        address = f"{scheme}://bao.test:8200/below"
+        settings = settings_for(address, folder=tmp_path, ca_file=str(authority.ca_file))
+        assert HttpBao(settings).find_leader().address == address
+    assert proxy.asked == [(method, "bao.test:8200")]
+
+
+def test_a_proxy_that_refuses(monkeypatch, tmp_path: Path) -> None:
+    """It gets its login, and the error names it without the password."""
+    with HttpServer(lambda _: HttpResponse(407)) as proxy:
+        monkeypatch.setenv("BAO_HTTP_PROXY", proxy.url.replace("//", "//me:se%40cret@"))
+        with pytest.raises(LeaderError, match="of BAO_HTTP_PROXY answers 407") as caught:
+            HttpBao(settings_for("https://bao.test", folder=tmp_path)).find_leader()
+    assert proxy.requests[0].headers["proxy-authorization"] == "Basic bWU6c2VAY3JldA=="
+    assert "cret" not in caught.value.message
+
+
+def test_a_general_proxy_that_fails_is_passed_by(monkeypatch, tmp_path: Path) -> None:
+    """It may be meant for the store alone. Linux takes 0.0.0.0 for this machine, and the rules do not."""
+    monkeypatch.setenv("HTTP_PROXY", "http://127.0.0.1:1")
+    with ScriptedServer(ACTIVE) as server:
+        settings = replace(
+            settings_for(f"http://0.0.0.0:{server.port}/below", folder=tmp_path), from_shell=True
+        )
+        assert proxy_for(settings.connection.endpoints[0], settings) is not None
+        assert HttpBao(settings).find_leader()
+
+
+@pytest.fixture
+def socks() -> Iterator[tuple[int, list[bytes]]]:
+    """The port of a SOCKS5 proxy that answers one request as an active server, and what it has received."""
+    received = []
+    answers = (b"\x05\x02", b"\x01\x00", b"\x05\x00\x00\x01" + bytes(6), reply(200, HEALTHY).pieces[0])
+
+    def serve(listener: socket.socket) -> None:
+        with listener.accept()[0] as client:
+            for answer in answers:
+                received.append(client.recv(4096))
+                client.sendall(answer)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, args=[listener], daemon=True).start()
+        yield listener.getsockname()[1], received
+
+
+def test_through_socks(socks, monkeypatch, tmp_path: Path) -> None:
+    """The messages are those of RFC 1928 and RFC 1929."""
+    port, received = socks
+    monkeypatch.setenv("BAO_PROXY_ADDR", f"socks5://me:word@127.0.0.1:{port}")
+    assert HttpBao(settings_for("http://bao.test:8200", folder=tmp_path)).find_leader()
+    assert received[:3] == [
+        b"\x05\x02\x00\x02",
+        b"\x01\x02me\x04word",
+        b"\x05\x01\x00\x03\x08bao.test\x20\x08",
+    ]
+    assert received[3].startswith(b"GET /v1/sys/health ")

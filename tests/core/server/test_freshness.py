@@ -1,0 +1,37 @@
+"""Which snapshots hold the leader's data, and how long a rate limit is waited for."""
+
+from __future__ import annotations
+
+import pytest
+
+from bao_backup.core.server.freshness import LeaderPosition, why_not_leaders
+from bao_backup.core.server.throttling import LONGEST_WAIT, pause_after_refusal
+
+BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=108, last=110)
+
+
+@pytest.mark.parametrize(
+    ("index", "why", "asks_again"),
+    [
+        (99, "its Raft index is 99, and the leader had applied 100", False),
+        (100, "", False),
+        (102, "", False),
+        (103, "", True),
+        (110, "", True),
+        (111, "it is of another cluster: its Raft index is 111, and the leader's log ends at 110", True),
+    ],
+)
+def test_the_index(index: int, why: str, asks_again: bool) -> None:
+    """It lies between the leader's positions before and after the request."""
+    answers = [AFTER]
+    assert why_not_leaders(index, BEFORE, answers.pop) == why
+    assert (not answers) == asks_again
+
+
+@pytest.mark.parametrize(
+    ("waited", "retry_after", "pause"),
+    [(0, 0, 0.5), (2, 0, 2), (60, 0, 15), (0, 40, 40), (LONGEST_WAIT, 0, None), (0, 3600, None)],
+)
+def test_pauses(waited: float, retry_after: float, pause: float | None) -> None:
+    """They double, obey the server, and end."""
+    assert pause_after_refusal(waited, retry_after) == pause

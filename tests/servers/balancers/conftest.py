@@ -1,0 +1,25 @@
+"""A shell without the settings of this machine."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from tests.cli.world import CONFIGURING, NOT_ASKED
+from tests.harness.openbao.cluster import RaftCluster
+from tests.servers.balancers.shell import Shell
+
+
+@pytest.fixture
+def shell_of(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> Callable[[RaftCluster], Shell]:
+    """Gives the shell for a cluster."""
+    for name in list(os.environ):
+        if name.startswith(CONFIGURING):
+            monkeypatch.delenv(name)
+    for name, value in (NOT_ASKED | {"XDG_STATE_HOME": str(tmp_path / "state")}).items():
+        monkeypatch.setenv(name, value)
+    return lambda cluster: Shell(cluster, tmp_path, capsys)

@@ -1,0 +1,53 @@
+"""A restore through nginx reaches the leader, or nothing."""
+
+from __future__ import annotations
+
+import pytest
+from tests.harness.openbao.node import SEALED
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.harness.proxies.nginx import PASSTHROUGH, RANDOM, ROUND_ROBIN, Nginx
+
+pytestmark = pytest.mark.servers
+
+
+@pytest.mark.parametrize("name", [OPENBAO, VAULT])
+def test_only_where_the_node_is_certain(name: str, cluster_of, shell_of, authority, tmp_path) -> None:
+    """It is refused before the safety backup, unless the connection stays or the leader's address is used."""
+    cluster = cluster_of(name, 3)
+    shell, leader, standby = shell_of(cluster), cluster.leader().url, cluster.standbys()[0].url
+    posts = f"if ($request_method = POST) {{ proxy_pass {standby}; }}"
+    sites = {"by_method": f"location / {{ {posts} proxy_pass {leader}; }}"}
+    with Nginx(tmp_path / "nginx", authority, cluster.addresses, sites) as nginx:
+        key = shell.back_up_newest(leader)["key"]
+        newer = shell.write()
+        for site in (ROUND_ROBIN, RANDOM, "by_method"):
+            ended = shell.restore(key, nginx.urls[site])
+            assert (ended.code, ended.json["reason"]) == (4, "RestoreThroughBalancer"), ended.err
+            assert f"the leader's own address is {leader}" in ended.err
+            assert len(shell.stored()) == 1
+        assert cluster.read_secret(newer)
+
+        # A restore takes long, and the choice of an address does not depend on the product: each way once.
+        ways = {
+            OPENBAO: [([nginx.urls[PASSTHROUGH]], ()), ([nginx.urls[ROUND_ROBIN], *cluster.addresses], ())],
+            VAULT: [([nginx.urls[RANDOM]], ("--follow-leader",))],
+        }[name]
+        for addresses, more in ways:
+            ended = shell.restore(key, *addresses, more=more)
+            assert ended.code == 0, ended.err
+            assert SEALED not in [node.health() for node in cluster.nodes]
+            cluster.settle()
+            assert cluster.read_secret(newer) is None
+            newer = shell.write()
+
+
+def test_one_node_below_a_path(openbao, shell_of, authority, tmp_path) -> None:
+    """Without another node, a proxy does no harm, even if the restore uses up its rate limit."""
+    shell, own = shell_of(openbao), openbao.leader().url
+    site = f"location /vault/ {{ limit_req zone=quick burst=5 nodelay; proxy_pass {own}/; }}"
+    with Nginx(tmp_path / "nginx", authority, [own], {"below": site}) as nginx:
+        key = shell.back_up_newest(own)["key"]
+        newer = shell.write()
+        ended = shell.restore(key, f"{nginx.urls['below']}/vault")
+    assert ended.code == 0, ended.err
+    assert openbao.read_secret(newer) is None
