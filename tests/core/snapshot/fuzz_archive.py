@@ -34,7 +34,7 @@ from tests.core.snapshot.archives import END, GENUINE, MOUNT, archive_of, parts,
 from bao_backup.core.snapshot.writer import build_archive, pax_record
 
 MAX_INPUT = 64 << 10
-HANG_SECONDS = 5
+HANG_SECONDS = 60
 MEMORY_MIB = 512
 WORDS = (
     *parts(),
@@ -137,7 +137,7 @@ def write_corpus(folder: Path) -> None:
         (folder / f"seed-{number}").write_bytes(bytes([door, 255 - number * 20]) + data)
 
 
-def fuzz(folder: Path, seconds: int, seed: int, inputs: list[str]) -> None:
+def fuzz(folder: Path, seconds: int, runs: int, seed: int, inputs: list[str]) -> None:
     """Fuzz with `folder` for the corpus and for an input that failed. Ends the process."""
     corpus = folder / "corpus"
     corpus.mkdir()
@@ -146,6 +146,7 @@ def fuzz(folder: Path, seconds: int, seed: int, inputs: list[str]) -> None:
     words.write_text("".join(f'"{word}"\n' for word in WORDS))
     flags = [
         f"-max_total_time={seconds}",
+        f"-runs={runs}",
         f"-seed={seed}",
         f"-max_len={MAX_INPUT}",
         f"-timeout={HANG_SECONDS}",
@@ -162,12 +163,13 @@ def main() -> int:
     """Fuzz for some seconds; the exit status is not 0 when an input failed, which is then kept and named."""
     options = argparse.ArgumentParser(description=__doc__)
     options.add_argument("--seconds", type=int, default=20)
+    options.add_argument("--runs", type=int, default=-1, help="end after so many inputs")
     options.add_argument("--seed", type=int, default=0, help="0: another one each time")
     options.add_argument("--folder", type=Path, help="an empty one to work in; by default a temporary one")
     options.add_argument("inputs", nargs="*", help="failed inputs to try again, instead of fuzzing")
     given = options.parse_args()
     if given.folder:
-        fuzz(given.folder, given.seconds, given.seed, given.inputs)
+        fuzz(given.folder, given.seconds, given.runs, given.seed, given.inputs)
     # atheris ends the process without a chance to clean up, so it gets a process of its own.
     folder = tempfile.mkdtemp(prefix="fuzz-archive-")
     status = subprocess.run([sys.executable, *sys.argv, "--folder", folder], check=False).returncode

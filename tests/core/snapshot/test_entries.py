@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from tests.core.snapshot.archives import GENUINE, cut, records_of, state_of
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.entries import ENTRY_LIMIT, Entry, EntryReader
+from bao_backup.core.snapshot.entries import ENTRY_LIMIT, Entry, EntryReader, SpanReader
 from bao_backup.core.snapshot.writer import varint
 
 
@@ -29,6 +29,18 @@ def test_what_was_written_is_read(records: list[Entry], sizes: list[int]) -> Non
     assert read(state_of(records), *sizes) == records
 
 
+@given(records=st.lists(RECORD, max_size=20), sizes=st.lists(st.integers(0, 400), max_size=30))
+def test_spans_have_the_same_records(records: list[Entry], sizes: list[int]) -> None:
+    """Each names its first and its last."""
+    reader, records = SpanReader(), [(b"long", bytes(20_000)), *records]
+    for piece in cut(state_of(records), sizes):
+        reader.feed(piece)
+    reader.finish()
+    batches = [span.entries() for span in reader.spans]
+    assert [entry for batch in batches for entry in batch] == records
+    assert [span[:2] for span in reader.spans] == [(batch[0][0], batch[-1][0]) for batch in batches]
+
+
 def test_the_records_of_a_real_server() -> None:
     """The same as by another reader."""
     records = records_of(GENUINE.read_bytes())
@@ -44,10 +56,11 @@ def test_long_values() -> None:
 @given(st.binary(max_size=100))
 def test_anything_else_is_refused_in_words(state: bytes) -> None:
     """Never another exception than ArchiveError."""
-    try:
-        read(state)
-    except ArchiveError as error:
-        assert "state.bin" in error.why  # noqa: PT017 - other bytes are records by chance
+    for parse in (read, SpanReader().feed):
+        try:
+            parse(state)
+        except ArchiveError as error:
+            assert "state.bin" in error.why  # noqa: PT017 - other bytes are records by chance
 
 
 def test_a_record_without_bounds_is_refused_before_it_is_held() -> None:

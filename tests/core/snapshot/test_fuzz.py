@@ -16,7 +16,7 @@ import bao_backup
 
 FUZZER = Path(__file__).with_name("fuzz_archive.py")
 SOURCE = Path(bao_backup.__file__).parent
-SECONDS = 10
+RUNS = 4000
 
 pytestmark = pytest.mark.skipif(
     importlib.util.find_spec("atheris") is None,
@@ -24,8 +24,8 @@ pytestmark = pytest.mark.skipif(
 )
 
 
-def fuzz(folder: Path, source: Path) -> subprocess.CompletedProcess[str]:
-    """Fuzz the package `source` for some seconds."""
+def fuzz(folder: Path, source: Path, runs: int) -> subprocess.CompletedProcess[str]:
+    """Fuzz the package `source` with so many inputs, or until one fails."""
     # Linux counts what the starting process has in memory as the peak of the one that it starts.
     between = "import subprocess, sys; sys.exit(subprocess.run(sys.argv[1:]).returncode)"
     command = [
@@ -34,23 +34,22 @@ def fuzz(folder: Path, source: Path) -> subprocess.CompletedProcess[str]:
         between,
         sys.executable,
         str(FUZZER),
-        "--seconds",
-        str(SECONDS),
+        *("--seconds", "500", "--runs", str(runs), "--seed", "1"),
         "--folder",
         str(folder),
     ]
     environment = {**os.environ, "PYTHONPATH": str(source.parent)}
-    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=600, check=False)
 
 
 @pytest.mark.thorough
 def test_no_failure(tmp_path: Path) -> None:
-    """Ten seconds of fuzzing find no crash, hang, memory growth, or answer that depends on the pieces."""
-    run = fuzz(tmp_path, SOURCE)
+    """A short fuzz run finds no crash, hang, memory growth, or answer that depends on the pieces."""
+    run = fuzz(tmp_path, SOURCE, RUNS)
     assert run.returncode == 0, run.stderr[-4000:]
     tried = re.search(r"number_of_executed_units: (\d+)", run.stderr)
     assert tried
-    assert int(tried[1]) > 100, "the fuzzer tried next to nothing"
+    assert int(tried[1]) >= RUNS
 
 
 def test_failure_is_found(tmp_path: Path) -> None:
@@ -64,7 +63,7 @@ def test_failure_is_found(tmp_path: Path) -> None:
     module.write_text(wrong)
     folder = tmp_path / "work"
     folder.mkdir()
-    run = fuzz(folder, source)
+    run = fuzz(folder, source, 25 * RUNS)
     assert run.returncode != 0
     assert "ArchiveError" in run.stderr + run.stdout
     assert list(folder.glob("failed-*"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import random
 import struct
 from itertools import pairwise
 
@@ -14,6 +15,7 @@ from tests.core.snapshot.archives import GENUINE, MOUNT, cut, prove, records_of,
 from bao_backup.core.snapshot.areas import AREA_LIMIT
 from bao_backup.core.snapshot.contents import Area, Inventory, Seal
 from bao_backup.core.snapshot.inventory import (
+    LAYOUT_LIMIT,
     SEAL_BLOB_KEY,
     SEAL_BLOB_LIMIT,
     SEAL_KEY,
@@ -62,9 +64,15 @@ def test_genuine() -> None:
             Area(name="sys/token/id", entries=4, size=2677),
             Area(name="sys/token/parent", entries=1, size=188),
         ),
+        parts=(
+            Area(name="auth/bff3ea64-111c-354c-282f-78f6f19969f7/passing", entries=2, size=778),
+            Area(name=f"logical/{UUID}/names", entries=20, size=6170),
+            Area(name=f"logical/{UUID}/values", entries=20, size=4670),
+        ),
         seal=Seal(type="shamir", shares=1, threshold=1),
         barrier_term=1,
         server_version="2.0.0",
+        product="OpenBao",
         key_generation=hashlib.sha256(records_of(GENUINE.read_bytes())[SEAL_BLOB_KEY]).hexdigest(),
         complete=True,
     )
@@ -344,3 +352,29 @@ def test_pieces(state: bytes, sizes: list[int]) -> None:
     assert sum(area.entries for area in inventory.areas) == inventory.entries
     counted = sum(area.size for area in inventory.areas)
     assert counted == inventory.size if inventory.complete else counted < inventory.size
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_records_that_are_alike(seed: int) -> None:
+    """The cache of layouts changes no result, also of damaged records. With `on_key`, it is not used."""
+    chance = random.Random(seed)
+    records = [
+        (prefix + b"k" * chance.choice((1, 2, 90)), encrypted(term, chance.choice((2, 2, 3)), size))
+        for prefix in (MOUNT, b"sys/policy/", b"core/", MOUNT)
+        for term in (1, 1, chance.randrange(2, 9))
+        for size in chance.choices((0, 28, 200), k=12)
+    ]
+    whole = state_of(records)
+    for _ in range(15):
+        state = bytearray(whole[: chance.choice((len(whole), chance.randrange(1, len(whole))))])
+        state[chance.randrange(len(state))] ^= chance.choice((0, 1, 2, 128))
+        parsing = InventoryReader(on_key=lambda _key, _size: None)
+        parsing.feed(bytes(state))
+        assert read(bytes(state), *chance.choices(range(900), k=20)) == parsing.finish()
+
+
+def test_more_layouts_than_are_cached() -> None:
+    """All records are counted."""
+    records = [(MOUNT + b"k" * (1 + n % 70), bytes(5 + n // 70)) for n in range(LAYOUT_LIMIT + 100)]
+    inventory = of(*records, *records)
+    assert (inventory.entries, inventory.complete) == (2 * len(records), True)

@@ -26,7 +26,7 @@ from bao_backup.core.snapshot.writer import (
 )
 
 MIB = 1 << 20
-#: Two buffers of 256 KiB that zlib fills, its window, a 1 MiB chunk of the tests' own, and room.
+#: Two buffers of 512 KiB that zlib fills, its window, a 1 MiB chunk of the tests' own, and room.
 BOUND = 4 * MIB
 
 

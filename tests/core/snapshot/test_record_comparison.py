@@ -9,13 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.record_comparison import (
-    OWN_RECORDS,
-    DataOrigin,
-    RecordComparison,
-    compare_records,
-    is_own_record,
-)
+from bao_backup.core.snapshot.own_records import OWN_RECORDS, is_own_record
+from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison, compare_records
 from bao_backup.core.snapshot.records import Record
 
 #: Key -> the number of the write that it is of; a negative one is a plain value, which no barrier encrypted.
@@ -61,7 +56,16 @@ def without(side: Side, *keys: str) -> dict[str, int]:
 
 RESTORED = without(BACKUP, "core/leader") | ACTIVE
 KEPT = without(BEFORE, "core/leader") | ACTIVE
-KIN = {"l/a": 2, "l/b": 91, "l/c": 92}
+U = "0f8fad5b-d9cb-469f-a165-70867728950e"
+
+
+def many(folder: str, count: int, first: int) -> dict[str, int]:
+    """So many records, whose writes are numbered from `first`."""
+    return {f"{folder}/{number}": first + number for number in range(count)}
+
+
+EXPIRING = many(f"namespaces/{U}/sys/token/id", 50, 100)
+SECRETS = many("l/s", 100, 200)
 SITUATIONS: dict[str, tuple[Side, Side, Side | None, DataOrigin]] = {
     "the backup itself": (BACKUP, BACKUP, BEFORE, DataOrigin.BACKUP),
     "the data from before itself": (BEFORE, BACKUP, BEFORE, DataOrigin.BEFORE),
@@ -108,7 +112,33 @@ SITUATIONS: dict[str, tuple[Side, Side, Side | None, DataOrigin]] = {
     "nothing was, and somebody has written": (SAME | {"l/n": 33}, SAME, SAME, DataOrigin.UNKNOWN),
     "only written since the backup; restored": (SAME | ACTIVE, SAME, MORE, DataOrigin.BACKUP),
     "only written since the backup; not restored": (MORE | ACTIVE, SAME, MORE, DataOrigin.BEFORE),
-    "only written since; restored, and written again": (SAME | {"l/n": 33}, SAME, MORE, DataOrigin.UNKNOWN),
+    "only written since; restored, and written again": (SAME | {"l/n": 33}, SAME, MORE, DataOrigin.BACKUP),
+    "restored, and most witnesses have expired": (RESTORED, BACKUP | EXPIRING, BEFORE, DataOrigin.BACKUP),
+    "restored, and most witnesses were written again": (
+        RESTORED | many("l/hot", 9, 500),
+        BACKUP | many("l/hot", 9, 300),
+        BEFORE | many("l/hot", 9, 400),
+        DataOrigin.BACKUP,
+    ),
+    "restored, and versions took the place of older ones": (
+        RESTORED | SECRETS | many("l/new", 40, 500),
+        BACKUP | SECRETS | many("l/old", 40, 300),
+        BEFORE,
+        DataOrigin.BACKUP,
+    ),
+    "all that differed was written again": (SAME | {"l/b": 33}, SAME, SAME | {"l/b": 13}, DataOrigin.UNKNOWN),
+    "a backup that lacks 40 secrets": (
+        RESTORED | many("l/s", 60, 200),
+        BACKUP | SECRETS,
+        BEFORE,
+        DataOrigin.UNKNOWN,
+    ),
+    "a backup with 40 other values": (
+        RESTORED | SECRETS | many("l/s", 40, 900),
+        BACKUP | SECRETS,
+        BEFORE,
+        DataOrigin.UNKNOWN,
+    ),
     "only removed since the backup; restored": (MORE | ACTIVE, MORE, SAME, DataOrigin.BACKUP),
     "only removed since the backup; not restored": (SAME | ACTIVE, MORE, SAME, DataOrigin.BEFORE),
     "only removed since; not restored, and written": (SAME | {"l/n": 33}, MORE, SAME, DataOrigin.UNKNOWN),
@@ -126,23 +156,41 @@ SITUATIONS: dict[str, tuple[Side, Side, Side | None, DataOrigin]] = {
 
 @pytest.mark.parametrize(("server", "backup", "before", "whose"), SITUATIONS.values(), ids=SITUATIONS)
 def test_whose_data_it_is(server: Side, backup: Side, before: Side | None, whose: DataOrigin) -> None:
-    """Witnesses decide; without any, all records must be equal."""
+    """Witnesses decide, then the smaller difference; without the data from before, equality alone."""
     assert compare(server, backup, before).origin is whose
 
 
-def test_an_older_backup_of_the_same_cluster_is_not_this_one() -> None:
-    """It has records that this backup has, too, and that were overwritten or removed since."""
-    backup = {"l/a": 2, "l/b": 3, "l/c": 92}
-    assert compare(KIN | ACTIVE, backup, BEFORE).origin is not DataOrigin.BACKUP
+OWN_IN_MOUNT = [
+    "Zk3vQ0pXb7Lw9TdR2sYc5HnM/response",
+    "packer/buckets/7",
+    f"secret_id/{'0a' * 32}/{'1b' * 32}",
+    f"accessor/{'0a' * 32}",
+    f"otp/{'0a' * 32}",
+    f"wal/{U}",
+    f"oidc_tokens/public_keys/{U}",
+    "oidc_tokens/named_keys/default",
+    f"revoked/{'0a-' * 19}0a",
+    f"crls/{U}-delta",
+    "static-role/app",
+]
 
 
-@pytest.mark.parametrize("prefix", [*OWN_RECORDS, b"logical/4a20/packer/buckets/"])
-def test_what_a_server_itself_writes_is_no_difference(prefix: bytes) -> None:
-    """New, removed or changed; a key that merely has the same beginning is a difference."""
-    own = f"{prefix.decode()}x"
+@pytest.mark.parametrize("namespace", ["", f"namespaces/{U}/"])
+@pytest.mark.parametrize(
+    "key", [*(f"{each.decode()}x" for each in OWN_RECORDS), *(f"logical/{U}/{each}" for each in OWN_IN_MOUNT)]
+)
+def test_what_a_server_itself_writes_is_no_difference(namespace: str, key: str) -> None:
+    """New, removed or changed; a key that merely has the same end is a difference."""
+    own = namespace + key
     for server, backup in (({own: 9}, {}), ({}, {own: 9}), ({own: 9}, {own: 8})):
         assert compare(SAME | server, SAME | backup).origin is DataOrigin.BACKUP
     assert compare(SAME | {f"l/{own}": 9}, SAME).origin is DataOrigin.UNKNOWN
+
+
+@pytest.mark.parametrize("path", ["certs/web", "wal/key", "otp/alice", "build/packer/aws", "sys/token/x"])
+def test_a_secret_in_a_folder_of_such_a_name_is_a_difference(path: str) -> None:
+    """An unversioned KV engine stores the user's paths as they are."""
+    assert compare(SAME, SAME | {f"logical/{U}/{path}": 9}).backup_lost == 1
 
 
 def test_a_size_is_a_difference() -> None:
@@ -257,6 +305,8 @@ def test_the_merge_counts_as_dictionaries_do(server: Side, backup: Side, before:
         backup_missing=len(
             {key for key in backup if abs(server.get(key, 0)) != abs(backup[key]) and not own(key)}
         ),
+        backup_lost=len({key for key in backup if key not in server and not own(key)}),
+        backup_encrypted_held=held({key: number for key, number in backup.items() if number > 0}),
         backup_witnesses=len(of_backup),
         backup_witnesses_held=held(of_backup),
         with_before=before is not None,
@@ -304,9 +354,6 @@ def test_what_a_stream_raises_is_raised(which: str) -> None:
     sides: dict[str, Iterator[Record]] = {name: stream(SAME) for name in ("server", "backup", "before")}
     with pytest.raises(ArchiveError, match="cut off"):
         compare_records(**(sides | {which: broken()}))
-
-
-U = "0f8fad5b-d9cb-469f-a165-70867728950e"
 
 
 @pytest.mark.parametrize(

@@ -51,6 +51,8 @@ def test_a_name_that_nobody_could_read_is_left_out() -> None:
 
 @given(st.binary(max_size=200))
 @example(MULTIPLE_HEADER)
+@example(field(1, b"text"))
+@example(field(1, b"") + field(2, b""))
 @example(b"\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01")
 def test_anything_else_is_no_blob_and_no_failure(value: bytes) -> None:
     """For any bytes reading ends, and returns only blobs with a ciphertext."""

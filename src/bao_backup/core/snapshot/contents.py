@@ -68,11 +68,16 @@ class Inventory(Value, frozen=True, kw_only=True):
     entries: int
     size: int
     areas: tuple[Area, ...] = ()
+    #: Counts inside the areas: mounts in namespaces, and mounts' `values`, `names` and `passing` entries.
+    #: None: not counted, by an earlier version or because there are too many.
+    parts: tuple[Area, ...] | None = None
     seal: Seal | None = None
     #: The highest barrier key term seen on a value; 0 when none was.
     barrier_term: int = 0
     #: The newest server version that `core/versions/` names; empty when none.
     server_version: str = ""
+    #: The product that last wrote the data, if its records show it. `product_of_backup` also uses versions.
+    product: str = ""
     #: The key generation, which identifies the unseal keys: SHA-256 of the stored seal blob. Empty without
     #: one.
     key_generation: str = ""

@@ -5,6 +5,8 @@ For those who decrypt values. To compare records, `records` digests values and h
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.record_format import KEY_LIMIT, KEY_TAG, VALUE_TAG, not_a_record, read_varint
 from bao_backup.core.snapshot.tar import READING
@@ -94,3 +96,62 @@ class EntryReader:
         if due > ENTRY_LIMIT:
             raise ArchiveError(READING, f"state.bin has a record of more than {ENTRY_LIMIT >> 20} MiB")
         self._held, self._held_size, self._due = [rest], len(rest), due
+
+
+class Span(NamedTuple):
+    """Neighbouring records that are not parsed yet, with the storage paths of the first and the last."""
+
+    first: bytes
+    last: bytes
+    data: bytes
+
+    def entries(self) -> list[Entry]:
+        """Its records. Raises ArchiveError for invalid bytes."""
+        reader = EntryReader()
+        entries = reader.feed(self.data)
+        reader.finish()
+        return entries
+
+
+class SpanReader(EntryReader):
+    """Finds only where records end, which is much faster. `feed` adds to `spans`, and returns nothing."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.spans: list[Span] = []
+
+    def _read(self, data: bytes, position: int) -> list[Entry]:
+        begin = last = position
+        due, end = 0, len(data)
+        try:
+            while True:  # the end of the data is an IndexError, too
+                size = data[position]
+                if size < 128:
+                    stop = position + size + 1
+                elif (high := data[position + 1]) < 128:
+                    stop = position + size + (high << 7) - 126
+                else:
+                    stop = sum(read_varint(data, position))
+                if stop > end:
+                    due = stop - position
+                    break
+                last, position = position, stop
+        except IndexError:
+            pass
+        if position > begin:
+            self.spans.append(Span(_path_at(data, begin), _path_at(data, last), data[begin:position]))
+        if position < end:
+            self._hold(data[position:], due)
+        return []
+
+
+def _path_at(data: bytes, start: int) -> bytes:
+    """The storage path of the whole record that begins at `start`."""
+    try:
+        length, tag = read_varint(data, start)
+        size, path = read_varint(data, tag + 1)
+    except IndexError:
+        raise not_a_record() from None
+    if data[tag] != KEY_TAG or not 0 < size <= KEY_LIMIT or path + size > tag + length:
+        raise not_a_record()
+    return data[path : path + size]

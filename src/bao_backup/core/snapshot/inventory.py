@@ -14,6 +14,7 @@ from typing import Annotated
 import msgspec
 
 from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.snapshot.areas import Areas
 from bao_backup.core.snapshot.contents import Inventory, Seal
 from bao_backup.core.snapshot.record_format import (
@@ -38,6 +39,14 @@ SEAL_BLOB_LIMIT = 64 << 10
 NAMESPACE_SEAL_BLOB = re.compile(rb"namespaces/[0-9a-f-]{36}/" + re.escape(SEAL_BLOB_KEY))
 VERSION_PREFIX = b"core/versions/"
 VERSION_LIMIT = 80
+#: Only OpenBao writes these: its root key, and one record for each mount.
+OF_OPENBAO = (b"core/root-key", b"core/mounts/")
+#: Only Vault writes this. It stays after a migration to OpenBao.
+OF_VAULT = b"core/cluster/local/name"
+
+#: The limits of the cache of records' layouts: entries, and bytes of each one's prefix.
+LAYOUT_LIMIT = 4096
+PREFIX_LIMIT = 200
 
 VERSION = re.compile(
     r"([0-9]{1,9})\.([0-9]{1,9})\.([0-9]{1,9})(?:-([0-9A-Za-z.-]{1,64}))?(?:\+[0-9A-Za-z.-]{1,64})?"
@@ -53,7 +62,7 @@ class SealConfig(msgspec.Struct, frozen=True):
 
 
 class InventoryReader:
-    """Reads `state.bin` in pieces of any size. Never raises. Its memory is limited by KEY_LIMIT.
+    """Reads `state.bin` in pieces of any size. Never raises. Its memory is bounded.
 
     Args:
         on_key: gets each key and the size of its value. Only for `inspect --keys`.
@@ -71,12 +80,19 @@ class InventoryReader:
         self._term = bytes(TERM_SIZE)
         self._seal: Seal | None = None
         self._version = ""
+        self._product = ""
         self._key_generation = ""
         self._seal_keys: tuple[str, ...] = ()
         self._sealed_namespaces = 0
         #: The counts of the last record's area, and the common prefix of its keys.
         self._count = [0, 0]
         self._prefix = b""
+        #: Records that were parsed since the prefix last changed, by their bytes up to its end: where their
+        #: key ends, the bytes from there to the end of the barrier's header, and their size.
+        self._layouts: dict[bytes, tuple[int, bytes, int]] = {}
+        #: The size of the newest key of `_layouts`.
+        self._width = 0
+        self._caching = False
 
     @property
     def key_generation(self) -> str:
@@ -111,9 +127,11 @@ class InventoryReader:
             entries=sum(area.entries for area in areas),
             size=self._size,
             areas=areas,
+            parts=self._areas.parts(),
             seal=self._seal,
             barrier_term=int.from_bytes(self._term, "big"),
             server_version=self._version,
+            product=self._product,
             key_generation=self._key_generation,
             seal_keys=self._seal_keys,
             sealed_namespaces=self._sealed_namespaces,
@@ -123,13 +141,20 @@ class InventoryReader:
     def _read(self, data: bytes, position: int) -> None:  # noqa: C901, PLR0912, PLR0915 - a call costs as much as a record
         """Read the records that begin in `data`.
 
-        The hot loop, 0.9 µs a record: it reads short varints in place, looks up an area only if it changes,
-        and copies only the four bytes of a term.
+        The hot loop: it reads short varints in place, and looks up an area only if it changes. A record that
+        equals an earlier one in every byte that the loop looks at is counted without parsing.
         """
         end = len(data)
         on_key, term, count, prefix = self._on_key, self._term, self._count, self._prefix
+        layouts, width = self._layouts, self._width
         run, entries = position, 0  # consecutive records of the same area
         while position < end:
+            if layouts and (layout := layouts.get(data[position : position + width])):
+                key_end, middle, length = layout
+                if data.startswith(middle, position + key_end):
+                    entries += 1
+                    position += length
+                    continue
             start = position
             try:
                 length = data[position]
@@ -182,6 +207,15 @@ class InventoryReader:
                     count[1] += start - run
                     run, entries = start, 0
                     count, prefix = self._look(data[key:key_end], data[value : value + length], length)
+                    layouts.clear()
+                    self._caching = not on_key and len(prefix) <= PREFIX_LIMIT
+                elif self._caching and length > TERM_SIZE:
+                    self._width = width = key + len(prefix) - start
+                    middle = data[key_end : value + TERM_SIZE + 1]
+                    layouts[data[start : start + width]] = (key_end - start, middle, stop - start)
+                    if len(layouts) > LAYOUT_LIMIT:  # too few records are alike: lookups only cost time
+                        layouts.clear()
+                        self._caching = False
             except IndexError:  # the rest of the needed value is in the next piece
                 self._held = data[start:]
                 position = start
@@ -220,6 +254,10 @@ class InventoryReader:
             )
             if version_order(version) > version_order(self._version):
                 self._version = version
+        elif key.startswith(OF_OPENBAO):
+            self._product = OPENBAO
+        elif key == OF_VAULT:
+            self._product = self._product or VAULT
         return self._areas.find(key)
 
 

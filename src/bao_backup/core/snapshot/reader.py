@@ -12,19 +12,31 @@ object covers them.
 from __future__ import annotations
 
 import hashlib
+import re
 import zlib
+from collections.abc import Iterator
+from typing import Protocol
+
+from isal import igzip_lib
 
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
-from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.inventory import InventoryReader, OnKey
 from bao_backup.core.snapshot.members import OnState, SnapshotMembers
 from bao_backup.core.snapshot.tar import READING, TarReader
 
 GZIP_MAGIC = b"\x1f\x8b"
 GZIP = 31
-#: The size of one output buffer of zlib (measured), so that no data is joined or copied again.
+#: For callers that keep what one piece unpacks to, or that need only the beginning.
 INPUT_SIZE = 32 << 10
-OUTPUT_LIMIT = 256 << 10
+#: The most bytes that are inflated at once, and room for what they usually unpack to.
+STEP = 256 << 10
+OUTPUT_LIMIT = 2 * STEP
+#: A gzip header without flags, and a first block that is stored (RFC 1951, 3.2.3): OpenBao 2.6 and later.
+#: Only these go to ISA-L, which accepts wrong flags and Huffman codes that zlib refuses
+#: (docs/decisions/0005-where-the-time-goes.md).
+UNCOMPRESSED = re.compile(rb"\x1f\x8b\x08\x00.{6}[\x00\x01]", re.DOTALL)
+BEGINNING_SIZE = 11
 #: A gzip header can contain a name of any length, so its size is limited.
 HEADER_LIMIT = 1 << 20
 #: Encrypted values do not compress, so a real archive unpacks to a few times its size. Deflate reaches 1,032
@@ -34,6 +46,18 @@ UNPACKED_RATIO = 100
 UNPACKED_FREELY = 64 << 20
 
 
+class Digest(Protocol):
+    """A running SHA-256, as hashlib's."""
+
+    def update(self, chunk: bytes, /) -> None:
+        """Add the next bytes."""
+        ...
+
+    def hexdigest(self) -> str:
+        """The digest of all bytes."""
+        ...
+
+
 class ArchiveReader:
     """Verifies one snapshot archive, from chunks of any size.
 
@@ -41,22 +65,38 @@ class ArchiveReader:
         on_key: receives each key and the size of its value. Only for `inspect --keys`.
         on_state: receives each piece of `state.bin`, to compare records.
         counted: whether to build the inventory. Without it, `Contents.inventory` is empty and incomplete.
+        digest: computes the SHA-256 of the whole object, for example in another thread.
 
     Attributes:
         size: bytes fed so far.
     """
 
     def __init__(
-        self, *, on_key: OnKey | None = None, on_state: OnState | None = None, counted: bool = True
+        self,
+        *,
+        on_key: OnKey | None = None,
+        on_state: OnState | None = None,
+        counted: bool = True,
+        digest: Digest | None = None,
     ) -> None:
         self.size = 0
-        self._digest = hashlib.sha256()
-        self._gzip = zlib.decompressobj(GZIP)
+        self._digest = digest or hashlib.sha256()
+        self._gzip: zlib._Decompress | igzip_lib.IgzipDecompressor = zlib.decompressobj(GZIP)
         self._members = SnapshotMembers(InventoryReader(on_key), on_state, counted=counted)
         self._tar = TarReader(self._members)
         self._first = b""
         self._unpacked = 0
         self._failure: ArchiveError | None = None
+
+    @property
+    def sha256(self) -> str:
+        """The digest of the bytes fed so far."""
+        return self._digest.hexdigest()
+
+    @property
+    def meta(self) -> SnapshotMeta | None:
+        """`meta.json`, after it has passed."""
+        return self._members.meta
 
     @property
     def key_generation(self) -> str:
@@ -91,7 +131,7 @@ class ArchiveReader:
             raise ArchiveTruncatedError(READING, f"it ends after {self.size:,} bytes, {self._place}")
         return Contents(
             size=self.size,
-            sha256=self._digest.hexdigest(),
+            sha256=self.sha256,
             meta=self._members.meta,
             members=self._members.digests,
             inventory=self._members.inventory.finish(),
@@ -106,24 +146,27 @@ class ArchiveReader:
     def _feed(self, chunk: bytes) -> None:
         self.size += len(chunk)
         self._digest.update(chunk)
-        if len(self._first) < len(GZIP_MAGIC):
-            self._first += chunk[: len(GZIP_MAGIC) - len(self._first)]
-            if not GZIP_MAGIC.startswith(self._first):
+        if len(earlier := self._first) < BEGINNING_SIZE:
+            self._first += chunk[: BEGINNING_SIZE - len(earlier)]
+            if not GZIP_MAGIC.startswith(self._first[: len(GZIP_MAGIC)]):
                 raise ArchiveError(READING, "it is not gzip")
+            if UNCOMPRESSED.match(self._first):
+                self._gzip = igzip_lib.IgzipDecompressor(igzip_lib.DECOMP_GZIP)
+                chunk = earlier + chunk
         view = memoryview(chunk)
-        for start in range(0, len(chunk), INPUT_SIZE):
+        for start in range(0, len(chunk), STEP):
             if self._gzip.eof:
                 raise ArchiveError(READING, "bytes follow the end of its gzip stream")
-            self._unpack(view[start : start + INPUT_SIZE])
+            self._unpack(view[start : start + STEP])
         if not self._unpacked and self.size > HEADER_LIMIT:
             raise ArchiveError(READING, f"nothing can be unpacked from its first {HEADER_LIMIT:,} bytes")
 
     def _unpack(self, packed: memoryview | bytes) -> None:
-        # zlib may hold back output until more input arrives. There is always more: a trailer must follow.
-        while packed:
+        more = True
+        while more:
             try:
                 data = self._gzip.decompress(packed, OUTPUT_LIMIT)
-            except zlib.error as error:
+            except (zlib.error, igzip_lib.error) as error:  # type: ignore[misc]  # its stub is wrong
                 why = f"its gzip stream is corrupt within its first {self.size:,} bytes"
                 raise ArchiveError(READING, why, details=str(error)) from error
             self._unpacked += len(data)
@@ -131,8 +174,24 @@ class ArchiveReader:
                 why = f"it unpacks to more than {UNPACKED_RATIO} times its size, unlike a snapshot"
                 raise ArchiveError(READING, why)
             self._tar.feed(data)
-            packed = self._gzip.unconsumed_tail
+            more = len(data) == OUTPUT_LIMIT and not self._gzip.eof
+            packed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L keeps the rest by itself
         if self._gzip.unused_data:
             raise ArchiveError(READING, "bytes follow the end of its gzip stream")
         if self._gzip.eof:
             self._tar.finish()
+
+
+def read_beginning(chunks: Iterator[bytes]) -> tuple[list[bytes], SnapshotMeta | None]:
+    """Take chunks until `meta.json` has passed. Returns them, and None for a stream that is no archive."""
+    reader, taken = ArchiveReader(counted=False), []
+    for chunk in chunks:
+        taken.append(chunk)
+        for start in range(0, len(chunk), INPUT_SIZE):
+            try:
+                reader.feed(chunk[start : start + INPUT_SIZE])
+            except ArchiveError:
+                return taken, reader.meta
+            if reader.meta is not None:
+                return taken, reader.meta
+    return taken, None

@@ -2,62 +2,22 @@
 
 A barrier encrypts each write with a new nonce, so equal records are the same write. So a record that is in
 the backup, but not in the data from before the restore, is a witness: a server with this record has the
-backup's data. The reverse is also true. What real servers keep and change:
-docs/decisions/0017-evidence-of-a-restore.md.
+data of the backup, or of one taken near it. The reverse is also true. A witness that is gone proves nothing:
+it may have expired, or a client wrote it again (docs/decisions/0017-evidence-of-a-restore.md).
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 
+from bao_backup.core.snapshot.own_records import is_lasting_record, is_own_record
 from bao_backup.core.snapshot.records import Record
 from bao_backup.core.values import Value
 
-#: Records that an active server changes without any request: the leader, supported features, and expired
-#: tokens and leases (sys/token, sys/expire).
-OWN_RECORDS = (
-    b"core/leader/",
-    b"core/cluster/feature-flags",
-    b"core/lock",
-    b"core/raft/",
-    b"core/versions/",
-    b"sys/token/",
-    b"sys/expire/",
-    b"sys/counters/",
-)
-
-
-#: The identity store's buckets, below `logical/<uuid>/`: the first login of an account adds an entity there,
-#: and the run that compares has logged in.
-IDENTITY_RECORDS = b"/packer/"
-
-
-def is_own_record(key: bytes) -> bool:
-    """Whether a server changes this record by itself."""
-    return key.startswith(OWN_RECORDS) or (key.startswith(b"logical/") and IDENTITY_RECORDS in key)
-
-
-#: A record of a secret engine or a login method, in any namespace: its folder, and its path there.
-_IN_MOUNT = re.compile(rb"(?:namespaces/[^/]+/)?(?:logical|auth)/[^/]+/(.+)", re.DOTALL)
-#: Paths that a server deletes by itself within minutes after it became active: what has expired, and what an
-#: upgrade writes elsewhere. An unversioned KV engine may have folders of these names: they are not watched.
-_DELETED_BY_SERVER = re.compile(
-    rb"(?:[0-9A-Za-z]{24}|h?[0-9a-f]{40}|h?[0-9a-f]{64})/"  # the cubbyhole of a token
-    rb"|wal/"  # unfinished changes in other systems
-    rb"|(?:secret_id|accessor)(?:_local)?/"  # AppRole
-    rb"|(?:whitelist|blacklist)/"  # logins from AWS
-    rb"|(?:packer|oidc_tokens/public_keys)/|casesensitivity$"  # identities
-    rb"|otp/|public_key$|config/ca_bundle"  # SSH, and the next line PKI
-    rb"|(?:certs|revoked|crls|acme|delta-wal|cross-revocation-queue)/|crl$|delta-crl$|unified-"
-)
-
-
-def is_lasting_record(key: bytes) -> bool:
-    """Whether it belongs to a secret engine or a login method, and stays until somebody deletes it."""
-    found = _IN_MOUNT.match(key)
-    return found is not None and _DELETED_BY_SERVER.match(found[1]) is None
+#: So many changed records, or a tenth of the backup if that is more, may be the work of clients. More look
+#: like another backup.
+FEW_CHANGES = 20
 
 
 class DataOrigin(StrEnum):
@@ -83,6 +43,10 @@ class RecordComparison(Value, frozen=True, kw_only=True):
     #: Differences between server and backup, and the records of the backup that the server does not have.
     backup_differences: int = 0
     backup_missing: int = 0
+    #: Those of the missing records whose key is gone, too. The others were written again.
+    backup_lost: int = 0
+    #: Encrypted records of the backup that the server has. Another cluster has none.
+    backup_encrypted_held: int = 0
     #: Records of the backup that no server deletes by itself (`is_lasting_record`), those of them that the
     #: server has unchanged, and those that it does not have at all.
     lasting: int = 0
@@ -100,21 +64,47 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
     @property
     def origin(self) -> DataOrigin:
-        """The origin of the server's data.
+        """The origin of the server's data, by the records alone.
 
-        The majority of the backup's witnesses decides, or any witness of the data from before. Without
-        witnesses, all records must be equal. An older backup also has some of the witnesses, so a few are not
-        enough.
+        One witness rules out the other side. With the data from before ruled out, or further away, a few
+        changes are the work of clients. Without the data from before, all records must be equal.
         """
-        if self.backup_witnesses_held and self.before_witnesses_held:
-            return DataOrigin.UNKNOWN
-        if 2 * self.backup_witnesses_held > self.backup_witnesses or not (
-            self.backup_differences or self.before_witnesses_held
-        ):
+        if self.before_witnesses_held:
+            return DataOrigin.UNKNOWN if self.backup_witnesses_held else DataOrigin.BEFORE
+        if not self.backup_differences:
             return DataOrigin.BACKUP
-        if self.before_witnesses_held or (self.with_before and not self.before_differences):
-            return DataOrigin.BEFORE
-        return DataOrigin.UNKNOWN
+        if not self.with_before:
+            return DataOrigin.UNKNOWN
+        if self.backup_witnesses_held or self.backup_differences < self.before_differences:
+            return DataOrigin.BACKUP if self.related and not self.much_changed else DataOrigin.UNKNOWN
+        return DataOrigin.UNKNOWN if self.before_differences else DataOrigin.BEFORE
+
+    @property
+    def related(self) -> bool:
+        """Whether the server's data comes from the backup's cluster, and has most of the backup's keys."""
+        return self.backup_encrypted_held > 0 and 2 * self.backup_lost < self.backup
+
+    @property
+    def much_changed(self) -> bool:
+        """Whether more than a few records were written again, or deleted without a new one in their place.
+
+        A versioned secret drops its oldest record for each new one.
+        """
+        added = self.backup_differences - self.backup_missing
+        return self.backup_missing - min(self.backup_lost, added) > max(FEW_CHANGES, self.backup // 10)
+
+    @property
+    def why_unknown(self) -> str:
+        """Why the origin is unknown, for people."""
+        if self.before_witnesses_held:
+            return "it has records of both, as a backup from the time between them has"
+        if not self.related:
+            return "it has little or nothing of the backup"
+        if not self.with_before:
+            return "without the data from before, a difference may be older or newer than the restore"
+        if self.much_changed:
+            return "so much differs that it may be another backup's"
+        return "every record that told the backup from the data from before has changed since"
 
     def describe(self) -> str:
         """The figures for people: "131 of the 132 records of the backup; the server itself changed ...".
@@ -140,8 +130,9 @@ class RecordComparison(Value, frozen=True, kw_only=True):
         if not self.backup_missing:
             return ""
         return (
-            f"{_records(self.backup_missing)} of the backup are missing: they were changed since, or"
-            " another backup of this cluster was restored since"
+            f"of the backup's records, {self.backup_missing - self.backup_lost:,} changed and"
+            f" {self.backup_lost:,} disappeared since: clients did that, unless another backup of this"
+            " cluster was restored"
         )
 
 
@@ -172,7 +163,7 @@ class _Tally:
 
     def __init__(self, *, with_before: bool) -> None:
         self._with_before = with_before
-        self._backup = self._held = self._missing = 0
+        self._backup = self._held = self._missing = self._lost = self._encrypted_held = 0
         self._lasting = self._lasting_held = self._lasting_lost = 0
         self._backup_differences = self._before_differences = 0
         self._backup_witnesses = [0, 0]
@@ -181,19 +172,22 @@ class _Tally:
     def count(self, server: Record | None, backup: Record | None, before: Record | None) -> None:
         """Count the records of one key, on each side the record or None."""
         record = server or backup or before
-        own = record is not None and is_own_record(record.key)
-        is_backups = _same(server, backup)
+        is_backups, is_befores = _same(server, backup), _same(server, before)
+        # Most records are equal everywhere, and need no look at their key.
+        differs = not is_backups or (self._with_before and not is_befores)
+        own = differs and record is not None and is_own_record(record.key)
         self._backup += backup is not None
         self._held += backup is not None and is_backups
         self._backup_differences += not is_backups and not own and (server or backup) is not None
         self._missing += not is_backups and not own and backup is not None
+        self._lost += server is None and not own and backup is not None
+        self._encrypted_held += backup is not None and is_backups and backup.encrypted
         if backup is not None and is_lasting_record(backup.key):
             self._lasting += 1
             self._lasting_held += is_backups
             self._lasting_lost += server is None
         if not self._with_before:
             return
-        is_befores = _same(server, before)
         self._before_differences += not is_befores and not own and (server or before) is not None
         if not _same(backup, before):
             _count_witness(self._backup_witnesses, backup, held=is_backups)
@@ -206,6 +200,8 @@ class _Tally:
             backup_held=self._held,
             backup_differences=self._backup_differences,
             backup_missing=self._missing,
+            backup_lost=self._lost,
+            backup_encrypted_held=self._encrypted_held,
             lasting=self._lasting,
             lasting_held=self._lasting_held,
             lasting_lost=self._lasting_lost,

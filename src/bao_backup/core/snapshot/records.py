@@ -24,7 +24,7 @@ from bao_backup.core.snapshot.record_format import (
 from bao_backup.core.snapshot.tar import READING
 
 #: How many compressed bytes are read at a time. Their records are held in memory.
-PIECE = 4 << 10
+PIECE = 8 << 10
 #: The size of the BLAKE2b digests in bytes.
 DIGEST_SIZE = 16
 #: Length, tag and length, each varint at most five bytes, and the longest key.
@@ -43,6 +43,16 @@ class Record(NamedTuple):
     encrypted: bool
 
 
+class _NoDigest:
+    """Saves the SHA-256 of the whole archive, which nothing here is compared with."""
+
+    def update(self, chunk: bytes, /) -> None:
+        pass
+
+    def hexdigest(self) -> str:
+        return ""
+
+
 def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
     """The records of a complete snapshot archive, read from its chunks.
 
@@ -50,7 +60,7 @@ def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
     Raises ArchiveError for an invalid archive, and for invalid or unsorted records.
     """
     parser = RecordParser()
-    archive = ArchiveReader(on_state=parser.feed)
+    archive = ArchiveReader(on_state=parser.feed, counted=False, digest=_NoDigest())
     for chunk in chunks:
         # In small pieces: data may expand by a factor of a thousand.
         for start in range(0, len(chunk), PIECE):

@@ -11,15 +11,20 @@ import threading
 from collections.abc import Callable, Generator, Iterator
 
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.rate_limit import RateLimit
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.handover import CHECK_EVERY, Handover
 from bao_backup.ports import Clock, Store
 
 #: How long a store may take to abort an upload when the run must end, in seconds.
 ABORT_GRACE = 10.0
+
+#: The largest number of attempts at one upload.
+UPLOAD_ATTEMPTS = 3
 
 #: Yields chunks, and returns their verified contents.
 Proven = Generator[bytes | Contents, None, None]
@@ -124,6 +129,21 @@ def transfer(
         raise work.error
     assert work.stored is not None and work.contents is not None  # noqa: S101, PT018 - a normal end has both
     return work.stored, work.contents
+
+
+def transfer_with_restarts(
+    store: Store, key: str, read: Callable[[], Proven], context: RunContext, limit: Limit | None = None
+) -> tuple[Stored, Contents]:
+    """As `transfer`, for data that can be read again: start the upload anew if the store asks for that."""
+    for attempt in range(1, UPLOAD_ATTEMPTS):
+        try:
+            return transfer(store, key, read(), context.cancellation, limit=limit)
+        except StorageError as error:
+            if not error.restartable:
+                raise
+            context.cancellation.raise_if_cancelled()
+            context.reporter.report(f"attempt {attempt} failed ({error.why}); trying again")
+    return transfer(store, key, read(), context.cancellation, limit=limit)
 
 
 def _start(work: Callable[[], None], name: str) -> threading.Thread:

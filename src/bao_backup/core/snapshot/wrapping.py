@@ -1,0 +1,192 @@
+"""Recognises, by its first bytes, a snapshot that another program packed, and the commands that unpack it."""
+
+from __future__ import annotations
+
+import binascii
+import re
+import shlex
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.core.snapshot.members import MEMBERS, STATE
+from bao_backup.core.snapshot.reader import GZIP, GZIP_MAGIC
+from bao_backup.core.snapshot.tar import BLOCK, ZEROS, check_header, read_size
+
+#: How many bytes of a file, and of each layer inside it, are looked at.
+HEAD_SIZE = 1 << 20
+_DEEPEST = 6
+_STEP = 256
+#: Consul's state begins with this header in MessagePack (`agent/consul/fsm/snapshot.go`).
+_CONSUL = b"\x81\xa9LastIndex"
+#: Names of files that scripts store beside a snapshot.
+SIDECAR = re.compile(r"\.(json|ya?ml|hcl|txt|log|md5|sha\d*(sum)?|sig|sh)$|(^|/)\.[^/]*$|/$", re.IGNORECASE)
+_PAX_PATH = re.compile(rb"^\d+ path=(.*)$", re.MULTILINE)
+_ZIP_ENTRY = re.compile(rb"PK\x03\x04.{22}(..)..", re.DOTALL)
+_BASE64 = re.compile(rb"[A-Za-z0-9+/]{16}[A-Za-z0-9+/=\r\n]*")
+
+#: A file in a tar: its name, and its first bytes.
+Member = tuple[str, bytes]
+
+
+class Layer(NamedTuple):
+    """One wrapping, and the shell command that removes it."""
+
+    name: str
+    #: Writes to standard output.
+    command: str
+    #: Whether a file is its last argument, so that standard input is free for a passphrase.
+    takes_file: bool = False
+    #: Whether it can read a pipe.
+    streams: bool = True
+
+
+class Wrapping(NamedTuple):
+    """What the first bytes show."""
+
+    #: The outermost first. Encryption hides those behind it.
+    layers: tuple[Layer, ...] = ()
+    consul: bool = False
+    #: It is a whole tar without a snapshot.
+    unrelated: bool = False
+
+
+#: Armor, or a first packet with an encrypted session key or with compressed data (RFC 9580, 4.2 and 5).
+_OPENPGP = (
+    rb"-----BEGIN PGP MESSAGE|[\x8c\xc3].[\x04-\x06]|\xa3[\x01-\x03]"
+    rb"|(?:\x84.|\x85..|\xc1.|\xc1[\xc0-\xdf].)[\x03\x06]"
+)
+#: Formats that are not looked into.
+_OPAQUE = (
+    (rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18", Layer("zstd", "zstd -dc")),
+    (rb"\xfd7zXZ\x00", Layer("xz", "xz -dc")),
+    (rb"BZh[1-9]", Layer("bzip2", "bzip2 -dc")),
+    (rb"\x04\x22\x4d\x18", Layer("lz4", "lz4 -dc")),
+    (rb"7z\xbc\xaf\x27\x1c", Layer("7-Zip", "7z x -so", takes_file=True, streams=False)),
+    (_OPENPGP, Layer("OpenPGP", "gpg --decrypt", takes_file=True)),
+    (rb"age-encryption\.org/|-----BEGIN AGE ENCRYPTED", Layer("age", "age --decrypt -i KEY_FILE")),
+    (
+        rb"Salted__",
+        Layer("openssl enc (use the options that encrypted it)", "openssl enc -d -aes-256-cbc -pbkdf2"),
+    ),
+)
+
+
+def find_wrapping(head: bytes) -> Wrapping:
+    """The wrapping of data that begins with `head`. Empty for a plain snapshot, and for unknown data."""
+    return _look(head, _DEEPEST) or Wrapping()
+
+
+def unpack_command(layers: tuple[Layer, ...], file: str) -> str:
+    """The shell command that writes what is inside `file` into `unpacked_name(file)`."""
+    first, *rest = layers
+    steps = [f"{first.command} {'' if first.takes_file else '< '}{_quoted(file)}"]
+    steps += (layer.command for layer in rest)
+    return f"{' | '.join(steps)} > {_quoted(unpacked_name(file))}"
+
+
+def unpacked_name(file: str) -> str:
+    """The name of the unpacked file, in the current folder."""
+    return f"{file.rpartition('/')[2]}.unpacked"
+
+
+def _quoted(file: str) -> str:
+    return shlex.quote(f"./{file}" if file.startswith("-") else file)
+
+
+def _look(data: bytes, depth: int) -> Wrapping | None:
+    """None if the data is neither a snapshot nor a known wrapping."""
+    if not depth:
+        return None
+    if data.startswith(GZIP_MAGIC):
+        return _look_into_gzip(data, depth)
+    if members := list(_members(data)):
+        return _look_into_tar(members, depth, whole=data.endswith(2 * ZEROS))
+    if _ZIP_ENTRY.match(data):
+        return Wrapping((Layer("zip", f"unzip -p /dev/stdin {_zip_member(data)}".rstrip(), streams=False),))
+    if _BASE64.fullmatch(data):
+        text = data.translate(None, b"\r\n=")
+        inside = _look(binascii.a2b_base64(text[: len(text) // 4 * 4]), depth - 1)
+        inside = _around(Layer("base64", "base64 -d"), inside)
+        return _around(Layer("Windows line ends", "tr -d '\\r'"), inside) if b"\r" in data else inside
+    return next((Wrapping((layer,)) for magic, layer in _OPAQUE if re.match(magic, data, re.DOTALL)), None)
+
+
+def _around(layer: Layer, inside: Wrapping | None) -> Wrapping | None:
+    if inside is None:
+        return None
+    if inside.layers and not inside.layers[0].streams:
+        return Wrapping((layer,))  # the unpacked file shows the next step
+    return inside._replace(layers=(layer, *inside.layers))
+
+
+def _look_into_gzip(data: bytes, depth: int) -> Wrapping | None:
+    inner, gzip = bytearray(), zlib.decompressobj(GZIP)
+    with suppress(zlib.error):  # what came before the damage still shows the format
+        for start in range(0, len(data), _STEP):
+            inner += gzip.decompress(data[start : start + _STEP])
+            if gzip.eof or len(inner) >= HEAD_SIZE:
+                break
+    members = list(_members(bytes(inner)))
+    if members and _in_order(members):
+        return Wrapping(consul=_is_consul(members))
+    return _around(Layer("gzip", "gzip -dc"), _look(bytes(inner), depth - 1))
+
+
+def _look_into_tar(members: list[Member], depth: int, *, whole: bool) -> Wrapping:
+    if _in_order(members):
+        return Wrapping((Layer("tar without gzip", "gzip -c"),), _is_consul(members))
+    for name, body in members:
+        folder, _, last = name.rpartition("/")
+        if last in MEMBERS:
+            pack = f'tar -czf - -C "$d"/{shlex.quote(folder)} {" ".join(MEMBERS)}'
+            command = f'(d=$(mktemp -d) && tar -xf - -C "$d" && {pack} && rm -r "$d")'
+            return Wrapping((Layer("tar, with the snapshot's files in another order", command),))
+        layer = Layer("tar", f"tar -xOf - -- {shlex.quote(name)}")
+        if (inside := _around(layer, _look(body, depth - 1))) and not inside.unrelated:
+            return inside
+    if whole:
+        return Wrapping(unrelated=True)
+    return Wrapping((Layer("tar (tar -t lists the names)", "tar -xOf - SNAPSHOT_NAME"),))
+
+
+def _members(data: bytes) -> Iterator[Member]:
+    """The files of a tar that begin within `data`. Empty if it is not a tar."""
+    start, long_name = 0, b""
+    with suppress(ArchiveError):
+        while len(header := data[start : start + BLOCK]) == BLOCK:
+            check_header(header, "")
+            start, size, kind = start + BLOCK, read_size(header[124:136]), header[156:157]
+            body = data[start : start + size]
+            start += size + -size % BLOCK
+            if kind == b"L":  # GNU: the name of the next member
+                long_name = body
+            elif kind == b"x":
+                long_name = found[1] if (found := _PAX_PATH.search(body)) else b""
+            else:
+                prefix = header[345:500].partition(b"\0")[0] if header[262] == 0 else b""
+                name = long_name or b"/".join(filter(None, (prefix, header[:100])))
+                long_name = b""
+                if kind in {b"0", b"\0"}:
+                    yield name.partition(b"\0")[0].decode(errors="replace"), body
+
+
+def _in_order(members: list[Member]) -> bool:
+    """Whether the files begin as those of a snapshot do. What goes wrong later is damage."""
+    names = tuple(name for name, _ in members)
+    return names[:2] == MEMBERS[:2][: len(names)] and (set(names) != set(MEMBERS) or names == MEMBERS)
+
+
+def _is_consul(members: list[Member]) -> bool:
+    return dict(members).get(STATE, b"").startswith(_CONSUL)
+
+
+def _zip_member(data: bytes) -> str:
+    """The first file of a zip that may be a snapshot, quoted for the shell. Empty if none is seen."""
+    for entry in _ZIP_ENTRY.finditer(data):
+        name = data[entry.end() : entry.end() + int.from_bytes(entry[1], "little")].decode(errors="replace")
+        if not SIDECAR.search(name):
+            return shlex.quote(name)
+    return ""

@@ -1,0 +1,103 @@
+"""The reader accepts exactly the gzip streams that zlib accepts, whichever library inflates them."""
+
+from __future__ import annotations
+
+import gzip
+import random
+import zlib
+
+import pytest
+from tests.core.snapshot.archives import END, MOUNT, parts, prove, state_of, tar_of
+
+from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.core.snapshot.reader import GZIP, OUTPUT_LIMIT, STEP, UNCOMPRESSED
+
+TAR = tar_of(parts().items()) + END
+HEADER = b"\x1f\x8b\x08\0\0\0\0\0\0\xff"
+
+
+def packed(tar, level=0, strategy=zlib.Z_DEFAULT_STRATEGY, last=b"\x03\0"):
+    """A gzip stream with several blocks. OpenBao 2.7 ends it with this empty block of fixed codes."""
+    pack = zlib.compressobj(level, zlib.DEFLATED, -15, strategy=strategy)
+    blocks = [pack.compress(part) + pack.flush(zlib.Z_SYNC_FLUSH) for part in (tar[:700], tar[700:])]
+    trailer = zlib.crc32(tar).to_bytes(4, "little") + len(tar).to_bytes(4, "little")
+    return b"".join((HEADER, *blocks, last, trailer))
+
+
+STREAMS = {
+    "stored": packed(TAR),
+    "stored to the end": packed(TAR, last=b"\x01\0\0\xff\xff"),
+    "compressed": packed(TAR, 6, zlib.Z_HUFFMAN_ONLY),
+}
+
+
+def zlib_accepts(data):
+    """Whether `data` is one whole gzip member with the right content, and nothing else."""
+    unpacker = zlib.decompressobj(GZIP)
+    try:
+        return unpacker.decompress(data) == TAR and unpacker.eof and not unpacker.unused_data
+    except zlib.error:
+        return False
+
+
+def compare(streams):
+    """Read each stream whole, and with small pieces at its beginning and its end. Returns the verdicts."""
+    chance, verdicts = random.Random(1), set()
+    for number, data in enumerate(streams):
+        small = [chance.randrange(8) for _ in range(12)]
+        for sizes in ((), [*small[:6], max(len(data) - sum(small), 0), *small[6:]]):
+            try:
+                accepted = bool(prove(data, sizes=sizes))
+            except ArchiveError:
+                accepted = False
+            assert accepted == zlib_accepts(data), (number, sizes)
+            verdicts.add(accepted)
+    return verdicts
+
+
+def test_both_libraries_are_tested():
+    """ISA-L gets the stored streams, and zlib the other."""
+    assert [bool(UNCOMPRESSED.match(data)) for data in STREAMS.values()] == [True, True, False]
+
+
+@pytest.mark.parametrize("name", STREAMS)
+def test_flipped_bits(name):
+    """Each bit of the header, the first block's codes, the last blocks and the trailer, and some others."""
+    data = STREAMS[name]
+    bits = range(8 * len(data))
+    chosen = [*bits[: 8 * 60], *bits[-8 * 20 :], *random.Random(1).sample(bits, 100)]
+    number = int.from_bytes(data, "little")
+    assert compare((number ^ 1 << bit).to_bytes(len(data), "little") for bit in chosen) == {True, False}
+
+
+@pytest.mark.parametrize("name", STREAMS)
+def test_cut_or_continued(name):
+    """A few bytes after the end count, too: ISA-L has read them ahead."""
+    data = STREAMS[name]
+    cut = [data[:size] for size in (*range(30), *range(len(data) - 30, len(data)))]
+    continued = [data + more for more in (*map(bytes, range(1, 20)), gzip.compress(b""), data)]
+    assert compare([*cut, *continued]) == {False}
+    assert compare([data]) == {True}
+
+
+def test_header_fields():
+    """Extra field, name, comment and the header's own checksum, in every combination and in pieces."""
+    streams = []
+    for flags in range(32):
+        fields = {4: b"\2\0ab", 8: b"name\0", 16: b"comment\0"}
+        header = HEADER[:3] + bytes([flags]) + HEADER[4:]
+        header += b"".join(field for flag, field in fields.items() if flags & flag)
+        header += zlib.crc32(header).to_bytes(4, "little")[:2] if flags & 2 else b""
+        streams.append(header + STREAMS["stored"][len(HEADER) :])
+    assert compare(streams) == {True}
+
+
+@pytest.mark.parametrize("first", [0, 6])
+@pytest.mark.parametrize("size", [STEP, OUTPUT_LIMIT, 3 * OUTPUT_LIMIT])
+def test_more_output_than_fits(first, size):
+    """Nothing is lost where one input unpacks to several outputs, also after a stored beginning."""
+    tar = tar_of(parts(state_of([(MOUNT + b"a", bytes(size))])).items()) + END
+    tar += bytes(-len(tar) % OUTPUT_LIMIT)
+    begun, rest = zlib.compressobj(first, zlib.DEFLATED, -15), zlib.compressobj(6, zlib.DEFLATED, -15)
+    blocks = begun.compress(tar[:9]) + begun.flush(zlib.Z_SYNC_FLUSH) + rest.compress(tar[9:]) + rest.flush()
+    assert prove(HEADER + blocks + packed(tar)[-8:]).inventory.entries == 1
