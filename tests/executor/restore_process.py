@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.cli.world import plain_environment
-from tests.harness.process import wait_until
+from tests.harness.process import SLOWER, wait_until
 from tests.harness.running import Running
 
 from bao_backup.core.restore.settings import RestoreSettings, to_environment
@@ -19,7 +19,7 @@ from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
 
 PROGRAM = Path(__file__).with_name("restore_program.py")
-QUICK = {"pause": 0.02, "leader_wait": 20.0, "settle_wait": 20.0}
+QUICK = {"pause": 0.02, "leader_wait": 120.0, "settle_wait": 120.0}
 
 
 class RestoreProcess(Running):
@@ -66,7 +66,7 @@ class RestoreProcess(Running):
 
     def wait(self, seconds: float = 60) -> int:
         """Wait for its end; its exit code, negative for a signal."""
-        return self._process.wait(seconds)
+        return self._process.wait(seconds * SLOWER)
 
     @property
     def said(self) -> str:

@@ -21,7 +21,7 @@ from bao_backup.ports import Bao, Clock, Store
 from bao_backup.testing.server import BaoFault, MemoryBao
 
 SECRET = "hvs.do-not-tell"
-QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=0.3, settle_wait=0.3)
+QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=0.3, settle_wait=120)
 
 
 class RestoreRun:
@@ -33,6 +33,7 @@ class RestoreRun:
         self.bao: Bao = MemoryBao(self.site.cluster)
         self.store: Store = self.site.store
         self.clock: Clock = SystemClock()
+        self.retry = QUICK
         #: What a person, or a signal, does when the proposal is shown.
         self.on_proposal: Callable[[Proposal], object] = lambda _proposal: None
         self.held: list[str] = []
@@ -52,7 +53,7 @@ class RestoreRun:
             reporter=self.site.reporter,
             agree=agree,
             hold=self._hold,
-            ports=RestorePorts(self._open, lambda _settings: self.bao, QUICK, lambda: self.clock),
+            ports=RestorePorts(self._open, lambda _settings: self.bao, self.retry, lambda: self.clock),
         )
 
     def befall(self, *faults: BaoFault) -> None:

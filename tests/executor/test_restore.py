@@ -7,6 +7,7 @@ import signal
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from tests.executor.restores import SECRET, RestoreRun
 from tests.executor.signalling import SignallingClock
 from tests.flows.restore.site import FOREIGN, PLACE, sha256
@@ -86,6 +87,8 @@ def test_a_failure_is_written_and_answered(
 ) -> None:
     """With its exit code and reason; the server's data is unchanged, and nothing is sent twice."""
     run.befall(fault)
+    if code == 9:
+        run.retry = replace(run.retry, settle_wait=0.3)
     ended = run.end()
     assert ended.result == run.written
     assert (ended.result.exit_code, ended.result.reason) == (code, reason)

@@ -116,10 +116,9 @@ def test_killed(site: Site, where: str) -> None:
     with site.restore(where, "KILL") as restore:
         assert restore.wait() == -signal.SIGKILL, restore.said
         assert restore.result is None
-    site.cluster.settled.wait(10)
     assert site.data == ("old" if where in AFTER else "new")
     sent = int(where in AFTER or "restore-chunk" in where)  # begun, at least
-    wait_until("the server to see its end", lambda: site.cluster.submissions == sent, seconds=10)
+    wait_until("the server to see its end", lambda: site.cluster.submissions == sent, seconds=30)
     with site.restore("never", "KILL") as again:
         assert again.wait() == 0, again.said
     assert (site.data, site.cluster.submissions) == ("old", sent + 1)

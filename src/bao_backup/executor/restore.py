@@ -86,6 +86,7 @@ def run_restore(
         last=last,
         clock=ports.clock(),
         reporter=reporter,
+        deadline_setting="--deadline (spec.activeDeadlineSeconds of an OpenBaoRestore)",
     )
 
 

@@ -85,6 +85,15 @@ def until_phase(site: Namespace, name: str, phase: str, seconds: float = PATIENC
     return status_of_restore(site, name)
 
 
+def until_recorded(site: Namespace, name: str) -> Json:
+    """Wait until the restore's only Job has a time to live, which comes after all events. Returns the Job."""
+    site.until(
+        f"the Job of {name} to be recorded",
+        lambda: ["ttlSecondsAfterFinished" in job["spec"] for job in restore_jobs(site, name)] == [True],
+    )
+    return restore_jobs(site, name)[0]
+
+
 def until_unlocked(site: Site, cluster: str = "bao") -> None:
     """Wait until nobody holds the cluster's lock."""
     site.until("the lock to be given back", lambda: "operationLock" not in site.status(cluster))

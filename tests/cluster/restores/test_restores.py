@@ -6,6 +6,7 @@ import time
 
 import pytest
 from tests.cluster.operator.site import JOBS, Site
+from tests.cluster.operator.waits import forbid_jobs
 from tests.cluster.restores.site import (
     KEY,
     ask_for_restore,
@@ -16,6 +17,7 @@ from tests.cluster.restores.site import (
     status_of_restore,
     told_at_restore,
     until_phase,
+    until_recorded,
     until_unlocked,
 )
 from tests.harness.kubernetes import pod_fates
@@ -41,7 +43,7 @@ def test_a_restore_goes_its_way(site: Site) -> None:
         site.node.decide(site.namespace, "bao", WELL)
         status = until_phase(site, "back", "Completed")
         until_unlocked(site)
-        site.until_at_rest()
+        until_recorded(site, "back")
     assert (status["reason"], status["snapshotSize"]) == ("RestoreSucceeded", pod_fates.SIZE)
     assert status["safetyBackupKey"] == SAFETY
     (complete,) = [each for each in status["conditions"] if each["type"] == "RestoreComplete"]
@@ -91,7 +93,7 @@ def test_a_document_that_is_deleted_in_mid_restore(site: Site) -> None:
     site.add()
     ask_for_restore(site, "back")
     with site.managed():
-        until_phase(site, "back", "Running")
+        site.until("the restore to be under way", lambda: is_under_way(site, "back"))
         site.delete(path_of_restore(site, "back"))
         site.ask()
         site.until("the backup to wait", lambda: site.backup().get("waiting"))
@@ -102,8 +104,7 @@ def test_a_document_that_is_deleted_in_mid_restore(site: Site) -> None:
         site.node.decide(site.namespace, "bao", WELL)
         assert site.until_settled()["successfulBackups"] == 1
         until_unlocked(site)
-        site.until_at_rest()
-    (job,) = restore_jobs(site)
+        job = until_recorded(site, "back")
     assert job["spec"]["ttlSecondsAfterFinished"] > 3600
 
 
@@ -139,10 +140,10 @@ def test_a_lock_is_taken_by_force_only(site: Site) -> None:
         status = until_phase(site, "back-takes", "Completed")
         until_unlocked(site, "takes")
         assert until_phase(site, "back-waits", "Validating")["reason"] == "OperationLocked"
+        site.until("the event", lambda: "OperationLockBlocked" in told_at_restore(site, "back-waits"))
         site.until_at_rest()
         assert site.status("waits")["operationLock"] == lock
         assert restore_jobs(site, "back-waits") == []
-        assert "OperationLockBlocked" in told_at_restore(site, "back-waits")
         site.set_status({"operationLock": None}, "waits")
         until_phase(site, "back-waits", "Completed")
     (override,) = [each for each in status["conditions"] if each["type"] == "OperationLockOverride"]
@@ -162,8 +163,7 @@ def test_a_finished_restore_never_runs_again(site: Site, well: bool, job_is_kept
     with site.managed():
         status = until_phase(site, "back", "Completed" if well else "Failed")
         until_unlocked(site)
-        site.until_at_rest()
-    (job,) = restore_jobs(site)
+        job = until_recorded(site, "back")
     if not job_is_kept:
         site.delete(f"{JOBS.format(site.namespace)}/{job['metadata']['name']}")
         site.until("the Job to be gone", lambda: not restore_jobs(site))
@@ -209,13 +209,7 @@ def test_a_run_that_ends_without_a_word(site: Site) -> None:
 
 def test_a_job_that_is_refused(site: Site) -> None:
     """A quota lets none be made: that is how the restore ends, and the lock is free."""
-    quota = {"metadata": {"name": "none"}, "spec": {"hard": {"count/jobs.batch": "0"}}}
-    path = f"/api/v1/namespaces/{site.namespace}/resourcequotas"
-    site.plane.create(path, quota)
-    site.until(
-        "the quota to be in force",
-        lambda: site.plane.request("GET", f"{path}/none").json().get("status", {}).get("hard"),
-    )
+    forbid_jobs(site.plane, site.namespace)
     site.add()
     ask_for_restore(site, "back")
     with site.managed():

@@ -15,6 +15,7 @@ from tests.cluster.restores.site import (
     restore_jobs,
     status_of_restore,
     told_at_restore,
+    until_recorded,
     until_unlocked,
 )
 from tests.harness.kubernetes.api_request import ApiRequest, Match
@@ -68,6 +69,8 @@ def until_over(site: Site, name: str) -> Json:
         "the restore's end", lambda: status_of_restore(site, name).get("phase") in {"Completed", "Failed"}
     )
     until_unlocked(site, name)
+    if status_of_restore(site, name)["phase"] == "Completed":
+        site.until("the event of its pod", lambda: pods_made(site, name))
     site.until_at_rest()
     return status_of_restore(site, name)
 
@@ -82,6 +85,7 @@ def test_the_writes_that_begin_a_restore(shared_site: Site, operator: Operator) 
     site.proxy.clear()
     ask_for_restore(site, name, name)
     until_over(site, name)
+    until_recorded(site, name)
     begun = []
     for request in site.proxy.writes(without=("events", "serviceaccounts", "networkpolicies", "leases")):
         names = [write for write in WRITES if request.status != 409 and that(site, write).fits(request)]
@@ -125,7 +129,7 @@ def test_somebody_deletes_the_job(
     else:
         assert status["reason"] == "RestoreUnknown"
         assert pods_made(site, name) <= 1
-        assert restore_jobs(site, name) == []
+        site.until("no Job to be left", lambda: restore_jobs(site, name) == [])
     if killed:  # else it depends on who is faster
         assert (status["phase"] == "Completed") == ((when, write) in NEVER_BEGUN)
 

@@ -138,6 +138,31 @@ def test_versions_are_compared_as_numbers(snapshot: str, server: str, newer: boo
         assert compare_versions("it", snapshot, server, force=False) == warnings
 
 
+@pytest.mark.parametrize(
+    ("snapshot", "server", "warned"),
+    [
+        ("Vault 2.0.1", "OpenBao 2.7.2", True),
+        ("Vault 1.14.8", "OpenBao 2.7.2", True),
+        ("OpenBao 2.0.0", "Vault 2.0.1", True),
+        ("Vault 1.21.2", "Vault 2.0.1", False),
+        (" 2.0.1", "OpenBao 2.7.2", False),
+    ],
+)
+def test_another_product_is_a_warning(snapshot: str, server: str, warned: bool) -> None:
+    """Whatever the versions are. An upgrade of one product is none."""
+    (ours, old), (theirs, new) = snapshot.split(" "), server.split(" ")
+    warnings = compare_versions("it", old, new, force=False, products=(ours, theirs))
+    expected = [f"the backup is from {ours}, and the server is {theirs}"] if warned else []
+    assert [warning.partition(":")[0] for warning in warnings] == expected
+
+
+def test_a_later_version_of_another_product_is_refused_by_name() -> None:
+    """Nobody is sent to look for Vault 2.7.2."""
+    with pytest.raises(SnapshotNewerError, match=r"from OpenBao 2\.7\.2, and the server is Vault") as caught:
+        compare_versions("it", "2.7.2", "2.0.1", force=True, products=("OpenBao", "Vault"))
+    assert caught.value.hint == "restore into OpenBao 2.7.2 or a later version"
+
+
 numbers = st.tuples(st.integers(0, 20), st.integers(0, 20), st.integers(0, 20))
 
 

@@ -109,33 +109,40 @@ def test_evidence_leads_to_a_verdict(
     assert conclude(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
 
 
-ALONE = RecordComparison(backup=9, backup_held=8, backup_differences=1)
-COMBINED = [
-    (RecordComparison(backup=9, backup_held=9), DataOrigin.UNKNOWN, DataOrigin.BACKUP, Basis.RECORDS),
-    (RecordComparison(backup=9, backup_held=9), DataOrigin.BACKUP, DataOrigin.BACKUP, Basis.RECORDS),
-    (
-        RecordComparison(backup=9, backup_held=8, with_before=True, before_witnesses_held=1),
-        DataOrigin.BACKUP,
-        DataOrigin.BEFORE,
-        Basis.RECORDS,
-    ),
-    (
-        replace(ALONE, with_before=True, before_differences=1, backup_witnesses=9),
-        DataOrigin.BACKUP,
+EQUAL = RecordComparison(backup=9, backup_held=9)
+ALONE = RecordComparison(
+    backup=9, backup_held=8, backup_encrypted_held=7, backup_differences=1, backup_missing=1
+)
+TIE = replace(ALONE, with_before=True, before_differences=1)
+OF_BEFORE = replace(TIE, before_witnesses_held=1)
+GONE, UNASKED = DataOrigin.BACKUP, DataOrigin.UNKNOWN
+#: Records, marker, whether the leader has settled; the origin, and whether it is the last word on "unknown".
+COMBINED = {
+    "equal": (EQUAL, UNASKED, False, DataOrigin.BACKUP, False),
+    "no safety backup, marker gone": (ALONE, GONE, False, DataOrigin.BACKUP, False),
+    "every witness written again, marker gone": (TIE, GONE, False, DataOrigin.BACKUP, False),
+    "deleted again, marker gone": (replace(TIE, before_differences=0), GONE, False, DataOrigin.BACKUP, False),
+    "a later backup, marker gone": (OF_BEFORE, GONE, False, DataOrigin.UNKNOWN, True),
+    "another cluster": (replace(TIE, backup_encrypted_held=0), GONE, False, DataOrigin.UNKNOWN, True),
+    "most keys lost": (replace(ALONE, backup_lost=5), GONE, False, DataOrigin.UNKNOWN, True),
+    "not applied": (OF_BEFORE, UNASKED, True, DataOrigin.BEFORE, False),
+    "may still be applied": (TIE, UNASKED, False, DataOrigin.UNKNOWN, False),
+    "cannot be applied any more": (TIE, UNASKED, True, DataOrigin.UNKNOWN, True),
+    "a backup between": (
+        replace(OF_BEFORE, backup_witnesses_held=1),
+        UNASKED,
+        False,
         DataOrigin.UNKNOWN,
-        Basis.RECORDS,
+        True,
     ),
-    (ALONE, DataOrigin.BACKUP, DataOrigin.BACKUP, Basis.MARKER),
-    (replace(ALONE, backup_held=4), DataOrigin.BACKUP, DataOrigin.UNKNOWN, Basis.RECORDS),
-    (ALONE, DataOrigin.BEFORE, DataOrigin.UNKNOWN, Basis.RECORDS),
-    (ALONE, DataOrigin.UNKNOWN, DataOrigin.UNKNOWN, Basis.RECORDS),
-]
+}
 
 
-@pytest.mark.parametrize(("records", "marker", "origin", "basis"), COMBINED)
-def test_records_count_before_a_marker(
-    records: RecordComparison, marker: DataOrigin, origin: DataOrigin, basis: Basis
+@pytest.mark.parametrize(("records", "marker", "settled", "origin", "final"), COMBINED.values(), ids=COMBINED)
+def test_records_and_marker_together(
+    records: RecordComparison, marker: DataOrigin, settled: bool, origin: DataOrigin, final: bool
 ) -> None:
-    """Unless one side is missing; then most of the backup must be present."""
-    found = combine(records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"))
-    assert (found.origin, found.basis) == (origin, basis)
+    """A marker that is gone decides what the records leave open, unless they are another backup's."""
+    found = combine(records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled)
+    assert (found.origin, found.final) == (origin, final)
+    assert (conclude(ACCEPTED, BEFORE, found) is Verdict.UNKNOWN) == final

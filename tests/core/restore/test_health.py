@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, SILENT, WELL, A, B, C, D, sample
@@ -71,6 +71,13 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
     "all but the one that is silent are sealed": (ACCEPTED, [sample("-xx")] * SETTLED_SAMPLES, SEALED, False),
     "the one that took it is sealed, nobody leads": (
         ACCEPTED,
+        [sample("xss")] * LONGEST_SAMPLES,
+        SEALED,
+        False,
+    ),
+    "the same, during an election": (ACCEPTED, [sample("xss")] * (LONGEST_SAMPLES - 1), NOT_YET, False),
+    "the same, by other keys": (
+        replace(ACCEPTED, seals=True),
         [sample("xss")] * SETTLED_SAMPLES,
         SEALED,
         False,
@@ -135,6 +142,9 @@ any_sample = st.builds(
 
 
 @given(st.lists(any_sample, min_size=1, max_size=LONGEST_SAMPLES), st.sampled_from([ACCEPTED, LOST]))
+@example([sample("ass"), *[sample("xxx")] * SETTLED_SAMPLES], ACCEPTED)
+@example([SILENT, *[WELL] * SETTLED_SAMPLES], ACCEPTED)
+@example([sample("ass"), sample("sas")] * SETTLED_SAMPLES, ACCEPTED)
 def test_nothing_settles_that_does_not_hold(samples: list[HealthSample], submitted: Submitted) -> None:
     """One leadership in all last samples; or a sealed node in all of them, and no leader."""
     found, last = assess(submitted, samples), samples[-SETTLED_SAMPLES:]

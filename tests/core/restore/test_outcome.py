@@ -44,10 +44,11 @@ def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
     (doubt,) = doubts(marker)
     assert "its records were not compared with the backup's" in doubt
     assert "bao-backup restore --find-out" in doubt
-    other = RecordComparison(backup=9, backup_held=8, backup_differences=1)
-    (doubt,) = doubts(combine(other, marker))
-    assert "it holds 8 of the 9 records of the backup, and 1 record that differ" in doubt
-    assert "the data from before was not backed up" in doubt
+    changed = RecordComparison(
+        backup=9, backup_encrypted_held=6, backup_differences=3, backup_missing=3, backup_lost=1
+    )
+    (doubt,) = doubts(combine(changed, marker, settled=False))
+    assert "of the backup's records, 2 changed and 1 disappeared since: clients did that, unless" in doubt
 
 
 @pytest.mark.parametrize(
@@ -112,7 +113,7 @@ def test_what_nobody_knows_is_said_with_what_is_missing(submitted: Submitted, be
     assert unknown_error("restore", submitted, "it leads", "after 600 s").why.endswith("last seen: it leads")
 
 
-ASK = "the login may not ask for its own rights"
+ASK = "the login may not ask for its own permissions"
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,9 @@ Each test checks the server's data, how often a snapshot was sent, and whether t
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
+from contextlib import nullcontext
 from typing import Any, NamedTuple, cast
 
 import pytest
@@ -13,6 +15,7 @@ from tests.flows.restore.site import RestoreSite, snapshot
 from tests.flows.site import EARLIER, NODES, PIECE
 
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.keys import ArchiveForgedError
 from bao_backup.core.errors.restore import (
     RestoreCutOffError,
     RestoreDeniedError,
@@ -24,12 +27,15 @@ from bao_backup.core.errors.server import (
     LeaderError,
     LeaderLostError,
     LoginError,
+    ServerThrottledError,
     ServerUntrustedError,
     SnapshotDeniedError,
 )
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.server.nodes import Leader
+from bao_backup.flows.catalog.damage import record_damage
+from bao_backup.flows.catalog.source import open_source
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
 from bao_backup.testing.server import BaoFault, MemoryBao
@@ -42,10 +48,12 @@ SOURCE = [
     "get",  # its receipt
     "head",  # one immutable object
     "get",  # the proof
+    "list",  # the names of its records of damage
+    "get",  # a record of damage
     "get",  # what is sent
     "get",  # what the server's records are compared with
 ]
-SENT = 3
+SENT = 5
 SAFETY = ["get", "sweep", "list", "put", "get", "head", "create", "head", "list"]
 #: To compare with: the data from before.
 SAFETY_AGAIN = ["head", "get"]
@@ -66,14 +74,15 @@ BAO = [
     "write_marker",
     "nodes",
     "restore",
-    # what became of it: silent at the first look, settled at the fourth
+    # what became of it: silent at the first look, a leader without the marker at the second,
+    # settled at the fourth
     "nodes",
     "nodes",
+    "has_marker",
     "nodes",
     "nodes",
     # its data has no marker, and it does not know the login, so another one reads the records
     "has_marker",
-    "login_facts",
     "login_facts",
     "login",
     "snapshot",
@@ -113,7 +122,7 @@ def test_a_restore_calls_what_this_file_makes_fail() -> None:
     site.check(data="old", submissions=1, safety=True)
 
 
-@pytest.mark.parametrize("call", calls(SOURCE)[: SENT + 1], ids=name)
+@pytest.mark.parametrize("call", [*calls(SOURCE)[: SENT - 2], calls(SOURCE)[SENT]], ids=name)
 @pytest.mark.parametrize("kind", [StorageUnavailableError, StorageDeniedError])
 def test_the_source_fails(call: Call, kind: type[StorageError]) -> None:
     """The restore ends with that reason; the server never gets a complete snapshot.
@@ -127,6 +136,21 @@ def test_the_source_fails(call: Call, kind: type[StorageError]) -> None:
             site.run([Fault(method, kind("try", "told to fail"), call=call.number, after=after)])
         sent = call.place == SENT
         site.check(data="new", submissions=int(sent), safety=sent)
+
+
+def test_recorded_damage_is_a_warning() -> None:
+    """A person chose the backup by its key. A record that cannot be read stops nothing either."""
+    site = RestoreSite()
+    context = RunContext(site.clock, site.stop, site.reporter)
+    record_damage(
+        open_source(site.store, site.store.head(EARLIER), context), ArchiveForgedError("open", "no")
+    )
+    (warning,) = site.run().warnings
+    assert re.fullmatch(r"it is recorded as damaged since .*: ArchiveForged", warning)
+    (warning,) = RestoreSite().run([Fault("get", StorageDeniedError("try", "no"), call=3)]).warnings
+    assert warning == "it is unknown whether it was recorded as damaged: no"
+    assert RestoreSite().run([Fault("list", StorageUnavailableError("try", "no"))]).warnings == (warning,)
+    assert RestoreSite().run([Fault("list", StorageDeniedError("try", "no"))]).warnings == ()
 
 
 @pytest.mark.parametrize("call", calls(SAFETY), ids=name)
@@ -168,10 +192,20 @@ def test_a_store_that_always_fails_at_the_comparison_leaves_a_doubt(whose: str, 
     site.check(data="old", submissions=1, safety=True)
 
 
+def test_a_snapshot_that_a_rate_limit_refuses_is_sent_again() -> None:
+    """The server has taken nothing. A limit that lasts too long ends the restore."""
+    for retry_after, data in ((0.001, "old"), (3600, "new")):
+        site = RestoreSite()
+        error = ServerThrottledError("restore", "429", retry_after=retry_after)
+        with nullcontext() if data == "old" else pytest.raises(ServerThrottledError):
+            site.run(bao=MemoryBao(site.cluster, [BaoFault(method="restore", error=error, times=2)]))
+        site.check(data=data, submissions=int(data == "old"), safety=True)
+
+
 def failing_later(whose: str, times: int, after: int | None) -> dict[str, Any]:
     """From the comparison on, this many times."""
     error = StorageDeniedError("try", "told to fail")
-    call = 4 if whose == "source" else 3
+    call = 5 if whose == "source" else 3
     faults = [Fault("get", error, call=call, times=times, after=after)]
     return {"store_faults" if whose == "source" else "safety_faults": faults}
 
@@ -216,8 +250,8 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
     "a submission that is refused": ("restore", 1, RestoreRefusedError("send", "400"), RestoreRefusedError),
     "the leader lost at the submission": ("restore", 1, LOST, LeaderLostError),
     "the leader lost when it is asked for the marker": ("has_marker", 1, LOST, None),
+    "the settled leader lost when it is asked for the marker": ("has_marker", 2, LOST, None),
     "the leader lost when it is asked whether it knows the login": ("login_facts", 3, LOST, None),
-    "the leader lost before a login again": ("login_facts", 4, LOST, None),
     "the leader lost at a login again": ("login", 2, LOST, None),
     "a login again that is refused": ("login", 2, LoginError("log in", "403"), None),
     "a snapshot to compare that is denied": ("snapshot", 2, SnapshotDeniedError("read", "403"), None),
@@ -335,10 +369,11 @@ SPOILT = list(spoilt(RestoreSite()))
 def test_what_is_not_the_backup_is_refused_before_the_server_hears_of_it(what: str) -> None:
     """The receipt, or the archive itself, shows it."""
     site = RestoreSite()
-    source = Spoiling(site, spoilt(site)[what], 1, etag_stays=True)
+    site.store.put(EARLIER, iter([spoilt(site)[what]]))
     with pytest.raises(BaoBackupError) as caught:
-        site.run(store=source)
+        site.run()
     assert caught.value.exit_code == 6
+    assert "it is recorded as damaged" in caught.value.hint
     assert site.bao.calls == []
     assert (site.data(), site.cluster.submissions, site.way_back()) == ("new", 0, [])
 
@@ -351,7 +386,10 @@ def test_what_changes_between_proof_and_stream_is_cut_off(what: str, etag_stays:
     source = Spoiling(site, spoilt(site)[what], 2, etag_stays=etag_stays)
     with pytest.raises(BaoBackupError) as caught:
         site.run(store=source)
-    assert caught.value.exit_code == (6 if etag_stays else 5)
+    # Bytes of another length than the store describes are no evidence against the object.
+    confirmed = etag_stays and len(spoilt(site)[what]) == len(site.old)
+    assert caught.value.exit_code == (6 if confirmed else 5)
+    assert ("it is recorded as damaged" in caught.value.hint) == confirmed
     assert (site.data(), site.cluster.applied) == ("new", [])
     assert site.cluster.submissions == 1
     assert len(site.way_back()) == 1

@@ -300,7 +300,7 @@ def test_a_login_that_may_not_ask_is_told_and_tried() -> None:
     """Only the server's answer shows whether it may restore."""
     site = RestoreSite()
     site.cluster.capabilities = None
-    assert "may not ask for its rights" in site.run().warnings[0]
+    assert "may not ask for its permissions" in site.run().warnings[0]
     site.check(data="old", submissions=1, safety=True)
 
 

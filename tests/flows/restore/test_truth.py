@@ -490,6 +490,8 @@ def test_what_is_said_is_true(event: str) -> None:
         said, words = world.run(EVENTS[event])
         data = world.data
         assert world.cluster.submissions == 1
+        announced = sum("serves restored data" in each for each in world.site.reporter.words)
+        assert announced <= (data is not Data.BEFORE), name
         if said is Said.UNKNOWN:
             unknown.add(name)
         elif not _is_true(said, words, data, world):

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 from tests.flows.restore.site import RestoreSite
+from tests.flows.site import NODES
 
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -76,6 +77,36 @@ def test_one_kind_of_evidence_is_enough(method: str, doubts: int) -> None:
     restored = site.run(bao=Failing(site, method, FAILURES["a defect"], 1000))
     assert len([warning for warning in restored.warnings if "were not compared" in warning]) == doubts
     assert (site.data(), site.cluster.submissions) == ("old", 1)
+
+
+SERVES = f"{NODES[0]} serves restored data now; going on to compare it with the backup"
+
+
+def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
+    """Comparing takes as long as a backup, and clients need not wait for it."""
+    site, seen = RestoreSite(), []
+    site.reporter.at_words = (SERVES, lambda: seen.append((site.data(), site.reporter.words[-2])))
+    site.run()
+    [(data, before)] = seen
+    assert data == "old"
+    assert "no leader answers" in before
+
+
+def test_restored_data_is_announced_if_only_the_login_waited_for_it() -> None:
+    """OpenBao looks settled while it applies a large snapshot, and lookups of the marker time out."""
+    site = RestoreSite()
+    site.run(bao=Failing(site, "has_marker", FAILURES["a defect"], 3))
+    assert site.reporter.words[-2].startswith(SERVES)
+    assert site.reporter.words[-1].startswith("comparing the records")
+
+
+def test_without_a_marker_nothing_is_announced() -> None:
+    """A leader that answers may still have the data from before."""
+    site = RestoreSite()
+    assert site.cluster.capabilities is not None
+    del site.cluster.capabilities[MARKER_PATH]
+    site.run()
+    assert [each for each in site.reporter.words if "serves" in each] == []
 
 
 def test_no_evidence_at_all_leaves_the_outcome_unknown() -> None:

@@ -1,4 +1,4 @@
-"""A person who pastes the blocks of docs/disaster-recovery.md, one after the other."""
+"""A person who pastes the blocks of docs/how-to/disaster-recovery.md, one after the other."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.servers.program import Site
 from tests.servers.restore.disaster_site import Machine
 
 DOCS = Path(__file__).parents[3] / "docs"
-PAGE = (DOCS / "disaster-recovery.md").read_text(encoding="utf-8")
+PAGE = (DOCS / "how-to/disaster-recovery.md").read_text(encoding="utf-8")
 BLOCKS = blocks_of(PAGE)
 FILL_IN = "1. Fill this in"
 RESTORE_ASKED = "to go on (anything else ends it):"

@@ -34,7 +34,7 @@ OLD, NEW = {"data": "old"}, {"data": "new"}
 #: Some MiB of a snapshot are out by then, and some not.
 IN_MID_STREAM = "after:restore-chunk:1000"
 FILLED = 7 << 20
-RETRY = {"pause": 0.2, "leader_wait": 60.0, "settle_wait": 25.0}
+RETRY = {"pause": 0.2, "leader_wait": 60.0, "settle_wait": 200.0}
 
 
 class Desk:

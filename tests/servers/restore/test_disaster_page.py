@@ -1,4 +1,4 @@
-"""docs/disaster-recovery.md, pasted block by block as by a person without other knowledge.
+"""docs/how-to/disaster-recovery.md, pasted block by block as by a person without other knowledge.
 
 Every block of commands runs here, or in `cluster/commands/test_disaster_document`, or has a reason not to.
 """
@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import Block, blocks_of, not_printed
 from tests.servers.places import BucketPlace
 from tests.servers.program import Site
@@ -42,8 +43,9 @@ class World:
 
 
 @pytest.fixture
-def world(tmp_path: Path, server_binary: Path, site: Site, in_bucket: BucketPlace) -> Iterator[World]:
+def world(tmp_path: Path, server_name: str, site: Site, in_bucket: BucketPlace) -> Iterator[World]:
     """The cluster is destroyed, the bucket remains."""
+    server_binary = program(server_name).binary
     old = OldCluster(tmp_path, server_binary, site, in_bucket)
     first = Machine(tmp_path / "vault-0", server_binary, old)
     second = Machine(tmp_path / "vault-1", server_binary, old, first=first)
@@ -53,7 +55,8 @@ def world(tmp_path: Path, server_binary: Path, site: Site, in_bucket: BucketPlac
 
 
 @pytest.mark.servers
-def test_the_page_brings_a_cluster_back(world: World) -> None:
+@pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
+def test_the_page_brings_a_cluster_back(world: World, server_name: str) -> None:
     """Step by step, then each variant; the old data is there each time, and no block was left out."""
     bring_back(world)
     more_servers(world)
@@ -61,7 +64,7 @@ def test_the_page_brings_a_cluster_back(world: World) -> None:
     undo_one_change(world)
     restore_a_file(world)
     adopt_unproven(world)
-    change_keys(world)
+    change_keys(world, "rekey" if server_name == VAULT else "rotate-keys")
     everything = {block.name for block in BLOCKS if block.heading != ON_KUBERNETES}
     assert everything - world.person.pasted == set()
 
@@ -71,7 +74,7 @@ def test_a_big_backup_is_no_trouble_for_the_pages_server() -> None:
     start = blocks_below("4. A new server")[1].text
     listener = start[start.index('listener "tcp" {') : start.index("\n}\n", start.index("listener"))]
     assert re.search(r'http_read_timeout = "\dh"', listener)
-    for page in ("kubernetes-operate.md", "errors.md"):
+    for page in ("how-to/kubernetes-operate.md", "reference/errors.md"):
         assert "http_read_timeout" in (DOCS / page).read_text(encoding="utf-8")
 
 
@@ -171,10 +174,11 @@ def adopt_unproven(world: World) -> None:
     assert f"{key}.json" in world.old.place.visible()
 
 
-def change_keys(world: World) -> None:
+def change_keys(world: World, command: str) -> None:
     """As step 11 tells those whose keys were seen."""
-    terminal, asked = world.first.terminal, "bao operator rotate-keys"
-    assert f"`{asked} -init -key-shares=3" in PAGE
+    terminal, asked = world.first.terminal, f"bao operator {command}"
+    assert "`bao operator rotate-keys -init -key-shares=3" in PAGE
+    assert f"`{asked}`" in PAGE
     terminal.paste(f"{asked} -init -key-shares=3 -key-threshold=2")
     for key in world.old.keys:
         printed = terminal.paste(asked, [(KEY_ASKED, key)]).printed

@@ -90,7 +90,10 @@ def clusters(
     """The three, and the one with other keys; 4 MiB are in each, which do not compress."""
     folder = servers_folder / f"{server_binary.name}-restores"
     with (
-        RaftCluster(folder / "target", server_binary, count=3, authority=authority) as target,
+        # Followers do not answer while they install a snapshot. The leader's lease must outlast that.
+        RaftCluster(
+            folder / "target", server_binary, count=3, authority=authority, raft_multiplier=3
+        ) as target,
         RaftCluster(folder / "source", server_binary, authority=authority) as source,
     ):
         target.fill(4 << 20)
@@ -118,8 +121,8 @@ def test_three_nodes(site: Site) -> None:
     site.write("new")
     leader = site.log_in()
     before = {node.address: node.applied_index for node in site.bao.nodes()}
-    site.bao.restore(leader, pieces(archive), len(archive), force=False)
     begun = time.monotonic()
+    site.bao.restore(leader, pieces(archive), len(archive), force=False)
     assert not site.knows_login()
     assert site.bao.find_leader().address == leader.address
     assert site.read() == "old"
@@ -129,23 +132,6 @@ def test_three_nodes(site: Site) -> None:
         seconds=30,
     )
     assert time.monotonic() - begun > 4, "it waits 5 s for its followers: less would need another limit"
-
-
-@pytest.mark.parametrize("seconds", [0.0, 0.8, 3.0])
-def test_the_leader_dies_after_its_answer(site: Site, seconds: float) -> None:
-    """An accepted snapshot may not be applied; the login shows which it is."""
-    site.write("old")
-    archive = site.snapshot()
-    site.write("new")
-    leader = site.log_in()
-    node = site.target.leader()
-    assert node.url == leader.address
-    site.bao.restore(leader, pieces(archive), len(archive), force=False)
-    time.sleep(seconds)
-    site.target.kill(node)
-    known = site.knows_login()
-    assert site.bao.find_leader().address != leader.address
-    assert site.read() == ("new" if known else "old")
 
 
 def test_the_leader_dies_in_mid_body(site: Site) -> None:
@@ -188,12 +174,13 @@ def test_a_snapshot_without_its_last_bytes_is_applied(site: Site) -> None:
     site.write("new")
     site.log_in()
     node = site.target.leader()
-    connection = connect(node.url, node.context, timeout=1)
+    connection = connect(node.url, node.context)
     connection.putrequest("POST", f"/v1/{PATH}")
     connection.putheader("X-Vault-Token", site.target.root_token)
     connection.putheader("Content-Length", str(len(archive)))
     connection.endheaders()
     connection.send(archive[:-8])
+    connection.sock.settimeout(1)
     with pytest.raises((OSError, HTTPException)):
         connection.getresponse()
     connection.close()

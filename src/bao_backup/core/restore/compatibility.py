@@ -11,6 +11,7 @@ from bao_backup.core.errors.restore import (
     OtherSealError,
     SnapshotNewerError,
 )
+from bao_backup.core.products import product_of_version
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader, Node
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
@@ -51,6 +52,16 @@ def snapshot_version(contents: Contents, receipt: Receipt | None) -> str:
     return max((contents.inventory.server_version, said), key=version_order)
 
 
+def product_of_backup(inventory: Inventory, version: str = "") -> str:
+    """The product that made a backup, "OpenBao" or "Vault". Empty if it is unknown.
+
+    Args:
+        inventory: of the snapshot. That of an older receipt may not name the product.
+        version: of the server, from the receipt.
+    """
+    return inventory.product or product_of_version(version or inventory.server_version)
+
+
 def _text(size: int | None) -> str:
     return "" if size is None else str(size)
 
@@ -63,26 +74,45 @@ def _plain(version: str) -> str:
 # --- the server ---------------------------------------------------------------------
 
 
-def compare_versions(what: str, snapshot: str, server: str, *, force: bool) -> tuple[str, ...]:
+def compare_products(backup: str, server: str) -> tuple[str, ...]:
+    """A warning if one is known to be Vault and the other OpenBao."""
+    if not backup or not server or backup == server:
+        return ()
+    warning = (
+        f"the backup is from {backup}, and the server is {server}: secrets engines and auth methods that"
+        f" {server} lacks will answer 404, and it may not start with this data; restore into {backup},"
+        " unless you mean to migrate"
+    )
+    return (warning,)
+
+
+def compare_versions(
+    what: str, snapshot: str, server: str, *, force: bool, products: tuple[str, str] = ("", "")
+) -> tuple[str, ...]:
     """Warnings about the two versions. Raises SnapshotNewerError for a newer snapshot without force.
 
     Even force does not allow a later release series: OpenBao 2.6 accepts the data of 2.7, but can never
     become active again. Versions are compared as numbers, without build metadata such as "+ent".
+    `products` are those of the snapshot and of the server.
     """
     snapshot, server = _plain(snapshot), _plain(server)
     ours, theirs = version_order(snapshot), version_order(server)
     if not ours or not theirs:
         both = f"the snapshot's is {snapshot or 'unknown'}, the server's {server or 'unknown'}"
-        return (f"versions are not compared: {both}",)
-    warnings: list[str] = []
+        return (*compare_products(*products), f"versions are not compared: {both}")
+    warnings = [*compare_products(*products)]
     if ours > theirs:
         why = f"it is of version {snapshot}, and the server has the lower version {server}"
+        hint = _SERIES
+        if warnings:
+            why = f"it is from {products[0]} {snapshot}, and the server is {products[1]} {server}"
+            hint = f"restore into {products[0]} {snapshot} or a later version"
         if ours[:2] > theirs[:2]:
-            raise SnapshotNewerError(f"restore {what}", why, hint=_SERIES)
+            raise SnapshotNewerError(f"restore {what}", why, hint=hint)
         if not force:
             raise SnapshotNewerError(f"restore {what}", why)
         warnings.append(f"the snapshot is of version {snapshot}, newer than the server's {server}")
-    if ours[0] != theirs[0]:
+    if ours[0] != theirs[0] and not all(products):
         warnings.append(
             f"the snapshot is of version {snapshot}, the server's is {server}: another generation or product"
         )

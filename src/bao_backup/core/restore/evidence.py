@@ -43,6 +43,8 @@ class Evidence(Value, frozen=True, kw_only=True):
     text: str
     #: What the evidence does not cover, for people. Empty if it covers everything.
     doubt: str = ""
+    #: The origin is unknown, and asking this leader again cannot change that.
+    final: bool = False
 
 
 def evidence_of_records(comparison: RecordComparison) -> Evidence:
@@ -77,31 +79,29 @@ def evidence_of_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
     return Evidence(origin=DataOrigin.UNKNOWN, text="does not show whose data it holds")
 
 
-def combine(comparison: RecordComparison, other: Evidence) -> Evidence:
-    """The strongest evidence: that of the records, unless one side of the comparison is missing.
+def combine(comparison: RecordComparison, other: Evidence, *, settled: bool) -> Evidence:
+    """The evidence of the records together with that of the cluster's id or of the marker.
 
-    If the data from before was also compared, undecided records mean that the server has neither side's data.
-    Otherwise the other evidence counts if the server has most of the backup's records.
+    If those show that the data was replaced, the records need only be related to the backup's: clients may
+    have changed any number since.
 
     Args:
         comparison: of the records.
         other: of the cluster's id or of the marker.
+        settled: no snapshot can still be applied, whatever `other` shows.
     """
     records = evidence_of_records(comparison)
-    mostly = 2 * comparison.backup_held > comparison.backup
-    if (
-        records.origin is not DataOrigin.UNKNOWN
-        or comparison.with_before
-        or other.origin is not DataOrigin.BACKUP
-    ):
+    if records.origin is DataOrigin.BACKUP:
         return records
-    if not mostly:
+    if other.origin is DataOrigin.BACKUP:
+        if comparison.related and not comparison.before_witnesses_held:
+            return replace(records, origin=DataOrigin.BACKUP, basis=other.basis)
+        text = f"{other.text}, but {records.text}: another backup was restored"
+        return replace(records, origin=DataOrigin.UNKNOWN, text=text, final=True)
+    if records.origin is DataOrigin.BEFORE:
         return records
-    doubt = (
-        "the server has other data than before, but the records alone do not show whose: it"
-        f" {records.text}, and the data from before was not backed up"
-    )
-    return replace(other, doubt=doubt)
+    final = settled or comparison.backup_witnesses_held > 0
+    return replace(records, text=f"{records.text}: {comparison.why_unknown}", final=final)
 
 
 class Verdict(StrEnum):
@@ -110,6 +110,8 @@ class Verdict(StrEnum):
     RESTORED = "restored"
     NOT_RESTORED = "not restored"
     NOT_YET = "not yet"
+    #: Waiting will not tell.
+    UNKNOWN = "unknown"
 
 
 def conclude(submitted: Submitted, sample: HealthSample, evidence: Evidence) -> Verdict:
@@ -126,4 +128,4 @@ def conclude(submitted: Submitted, sample: HealthSample, evidence: Evidence) -> 
         and leadership_changed(submitted.before, sample)
     ):
         return Verdict.NOT_RESTORED
-    return Verdict.NOT_YET
+    return Verdict.UNKNOWN if evidence.final else Verdict.NOT_YET

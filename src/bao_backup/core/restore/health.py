@@ -58,7 +58,8 @@ class HealthSample(Value, frozen=True, kw_only=True):
         if not answering or len(named) != 1 or any(node.state is not NodeState.STANDBY for node in answering):
             return None
         standby = answering[0]
-        return Leader(address=standby.address, ip=standby.ip) if standby.leader_address else None
+        forwarding = Leader(address=standby.address, ip=standby.ip, standby=True)
+        return forwarding if standby.leader_address else None
 
     @property
     def leader_address(self) -> str:
@@ -124,7 +125,10 @@ def assess(submitted: Submitted, samples: Sequence[HealthSample]) -> Assessment:
     """Judge the samples since the submission, the newest last. There is at least one."""
     newest = samples[-1]
     leader = newest.leader
-    if _held(samples, SETTLED_SAMPLES, lambda sample: _sealed(submitted, sample)):
+    # Standbys need some seconds to elect a leader, which can then say whose data the cluster has.
+    may_elect = not submitted.seals and any(node.state is NodeState.STANDBY for node in newest.nodes)
+    count = LONGEST_SAMPLES if may_elect else SETTLED_SAMPLES
+    if _held(samples, count, lambda sample: _sealed(submitted, sample)):
         return Assessment(Stability.SEALED, newest.describe())
     if leader is None and _held(samples, LONGEST_SAMPLES, lambda sample: _led_elsewhere(submitted, sample)):
         where = f"{newest.leader_address} leads, which is not among the given addresses"

@@ -112,7 +112,7 @@ def foreseen_doubts(*, may_read: bool | None, may_mark: bool | None) -> tuple[st
     if may_mark:
         return ()
     if may_mark is None:
-        why = "the login may not ask for its own rights"
+        why = "the login may not ask for its own permissions"
     elif may_read:
         why = "the login may not write a marker, so it must still work when the backup's data is there"
     else:

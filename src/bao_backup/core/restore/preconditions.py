@@ -41,7 +41,7 @@ def check_may_restore(capabilities: Capabilities, leader: Leader, *, force: bool
     path = restore_path(force=force)
     if capabilities is None:
         return (
-            f"the login may not ask for its rights: only the server's answer shows whether {path} is allowed",
+            f"the login may not ask for its permissions: only the answer shows whether {path} is allowed",
         )
     if not capabilities.get(path, frozenset()) & {"update", "root"}:
         raise RestoreDeniedError(

@@ -67,6 +67,8 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     force: bool = False
     #: Whether to restore even if the cluster needs other unseal keys afterwards.
     accept_other_keys: bool = False
+    #: Whether the snapshot may go to the address that the leader advertises, if the given one is a balancer.
+    follow_leader: bool = False
     #: The location of the safety backup. None: there is none.
     safety: BackupLocation | None = None
     #: The file with the key that signs the safety backup; empty: it is not signed.

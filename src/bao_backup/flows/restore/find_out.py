@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bao_backup.core.catalog.attestation import PublicKey
-from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError
+from bao_backup.core.restore.neighbours import describe_likeness
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
@@ -17,6 +17,7 @@ from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server
+from bao_backup.flows.restore.neighbours import Neighbours, Rival, time_of
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
@@ -26,6 +27,7 @@ _GIVE_FORMER = (
     "give the safety backup of the restore: --former KEY; bao-backup list --class pre-restore shows it"
 )
 _LOOK = "check the server's data yourself; its origin is unclear after another restore or many changes"
+_ASK_FOR_RIVAL = "run this again with --key {key}, or check the server's data yourself"
 
 
 class FindOutResult(Value, frozen=True, kw_only=True):
@@ -35,7 +37,7 @@ class FindOutResult(Value, frozen=True, kw_only=True):
     location: str
     leader: Leader
     comparison: RecordComparison
-    #: Why the login was not revoked, and which records differ.
+    #: Why the login was not revoked, which records differ, and which neighbours were not compared.
     warnings: tuple[str, ...] = ()
 
 
@@ -50,7 +52,7 @@ def find_out(
     trusted: Sequence[PublicKey] = (),
     retry: RestoreRetryPolicy | None = None,
 ) -> FindOutResult:
-    """Compare the server's records with the backup's.
+    """Compare the server's records with those of the backup and of its neighbours.
 
     Args:
         settings: of the restore: which backup, and which server.
@@ -67,39 +69,45 @@ def find_out(
     """
     stored, location = BackupSource(settings, source, context, trusted=trusted).find()
     backup = StoredSnapshot(source, stored)
-    before = None
+    before, until = None, context.clock.now()
     if former and safety is not None and settings.safety is not None:
         former = complete_key(safety, settings.safety.prefix, former, (), context.reporter)
-        before = StoredSnapshot(safety, safety.head(former))
+        kept = safety.head(former)
+        before, until = StoredSnapshot(safety, kept), time_of(safety, former, kept.modified)
     server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
+    neighbours = Neighbours(source, stored.key, former, until)
 
-    def compare() -> tuple[Leader, RecordComparison]:
+    def compare() -> tuple[Leader, RecordComparison, Rival | None]:
         leader = server.find_leader()
-        server.login.ensure(leader)
-        context.reporter.report(f"comparing the records of {leader.address} with those of {location}")
-        return leader, compare_with_server(bao, leader, backup, before, context)
 
-    warnings: tuple[str, ...] = ()
+        def compare_with(third: StoredSnapshot | None) -> RecordComparison:
+            server.login.ensure(leader)
+            return compare_with_server(bao, leader, backup, third, context)
+
+        context.reporter.report(f"comparing the records of {leader.address} with those of {location}")
+        comparison = compare_with(before)
+        # Without the time of the restore, a backup that was taken since would look like a rival.
+        ask = before is not None and comparison.origin is not DataOrigin.BEFORE
+        return leader, comparison, neighbours.find_rival(compare_with) if ask else None
+
     try:
-        leader, comparison = server.retry(compare)
+        leader, comparison, rival = server.retry(compare)
     finally:
         why = server.login.release(may_be_gone=False)
-        warnings = (f"the login token was not revoked: {why}",) if why else ()
-    if comparison.doubt:
-        warnings = (*warnings, comparison.doubt)
-    _raise_unless_backup(f"compare {leader.address} with {location}", comparison)
-    return FindOutResult(location=location, leader=leader, comparison=comparison, warnings=warnings)
+    _raise_unless_backup(f"compare {leader.address} with {location}", comparison, rival)
+    warnings = (why and f"the login token was not revoked: {why}", comparison.doubt, *neighbours.warnings)
+    return FindOutResult(
+        location=location, leader=leader, comparison=comparison, warnings=tuple(filter(None, warnings))
+    )
 
 
-def _raise_unless_backup(doing: str, comparison: RecordComparison) -> None:
-    error: BaoBackupError
-    match comparison.origin:
-        case DataOrigin.BACKUP:
-            return
-        case DataOrigin.BEFORE:
-            why = f"it holds the data from before: {comparison.describe()}"
-            raise RestoreNotAppliedError(doing, why)
-        case _:
-            why = f"the origin of its data is unknown: {comparison.describe()}"
-            error = RestoreUnknownError(doing, why, hint=_LOOK if comparison.with_before else _GIVE_FORMER)
-    raise error
+def _raise_unless_backup(doing: str, comparison: RecordComparison, rival: Rival | None) -> None:
+    figures = comparison.describe()
+    if rival is not None:
+        why = f"{describe_likeness(*rival)}; it holds {figures}"
+        raise RestoreUnknownError(doing, why, hint=_ASK_FOR_RIVAL.format(key=rival.key))
+    if comparison.origin is DataOrigin.BEFORE:
+        raise RestoreNotAppliedError(doing, f"it holds the data from before: {figures}")
+    if comparison.origin is DataOrigin.UNKNOWN:
+        why = f"the origin of its data is unknown: it holds {figures}: {comparison.why_unknown}"
+        raise RestoreUnknownError(doing, why, hint=_LOOK if comparison.with_before else _GIVE_FORMER)

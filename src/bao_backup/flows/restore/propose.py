@@ -9,6 +9,7 @@ from bao_backup.core.restore.compatibility import (
     compare_members,
     compare_seals,
     compare_versions,
+    product_of_backup,
     snapshot_version,
 )
 from bao_backup.core.restore.outcome import foreseen_doubts
@@ -26,6 +27,7 @@ from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.compare import ServerKeys, read_server_keys
+from bao_backup.flows.restore.receiver import find_receiver
 from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.restore.source import ProvenBackup
 
@@ -46,22 +48,24 @@ def propose(
         safety_place: where the server's data would be backed up to first; empty: nowhere.
         cancellation: ends it.
 
-    Raises SnapshotNewerError, RestoreDeniedError, SafetyBackupError, OtherKeysError, LoginError,
-    LeaderError or LeaderLostError.
+    Raises SnapshotNewerError, RestoreDeniedError, SafetyBackupError, OtherKeysError, UncertainNodeError,
+    LoginError, LeaderError or LeaderLostError.
     """
     bao, force = server.bao, settings.force
     leader = server.find_leader()
     seal = bao.seal(leader)
     version = snapshot_version(backup.contents, backup.receipt)
+    products = (product_of_backup(backup.contents.inventory, version), leader.product)
     warnings = [
         *backup.warnings,
         *compare_clusters(backup.receipt, leader, own=backup.own, force=force),
-        *compare_versions(backup.location, version, leader.version, force=force),
+        *compare_versions(backup.location, version, leader.version, force=force, products=products),
     ]
     server.login.ensure(leader)
     paths = tuple({restore_path(force=force): None, SNAPSHOT_PATH: None, MARKER_PATH: None})
     capabilities = bao.capabilities(leader, paths)
     warnings += check_may_restore(capabilities, leader, force=force)
+    leader = find_receiver(bao, leader, follow=settings.follow_leader)
     sample = server.sample()
     if not sample.led_by(leader):
         raise LeaderLostError(f"look at {leader.address}", "it is not the leader any more")

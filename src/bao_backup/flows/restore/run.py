@@ -17,6 +17,7 @@ from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreSealedError
+from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.restore.compatibility import slow_source
 from bao_backup.core.restore.outcome import doubts, next_steps
 from bao_backup.core.restore.preconditions import absent_nodes
@@ -26,6 +27,7 @@ from bao_backup.core.snapshot.blocks import BLOCK
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.evidence import EvidenceGatherer
+from bao_backup.flows.restore.neighbours import Neighbours
 from bao_backup.flows.restore.propose import propose
 from bao_backup.flows.restore.safety_backup import SafetyBackup
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
@@ -72,7 +74,9 @@ class RestoreFlow:
         self._safety = SafetyBackup(
             settings, safety, server=self._server, context=context, signing_key=signing_key
         )
-        self._source = BackupSource(settings, source, context, trusted=trusted, block=self.block)
+        self._source = BackupSource(
+            settings, source, context, trusted=trusted, signing_key=signing_key, block=self.block
+        )
         self._submission = Submission(settings, self._server, self._source, context)
         self._doing = f"restore {settings.namespace}/{settings.name}"
         self._started = context.clock.now()
@@ -151,13 +155,25 @@ class RestoreFlow:
             self._safety.take(proposal)
         before = self._safety.snapshot()
         longest = self._server.retry_policy.settling(proposal.contents.meta.size)
-        submitted = self._submission.submit(proposal, watch_seconds=longest)
+        now = self._context.clock.now()
+        neighbours = Neighbours(self._backup_store, proposal.stored.key, self.safety_key, now)
+        try:
+            submitted = self._submission.submit(proposal, watch_seconds=longest)
+        except StoredDiffersError as error:
+            raise self._source.explain(error) from error
         backup = StoredSnapshot(self._backup_store, proposal.stored)
         try:
             found = watch_until_known(
                 f"restore {proposal.location} to {submitted.leader.address}",
                 submitted,
-                EvidenceGatherer(submitted, backup, before, self._server, self._context),
+                EvidenceGatherer(
+                    submitted,
+                    backup,
+                    before,
+                    neighbours=neighbours,
+                    server=self._server,
+                    context=self._context,
+                ),
                 self._server,
                 self._context,
                 longest=longest,

@@ -27,7 +27,7 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     #: For each step before the submission.
     attempts: int = 3
     #: The time to wait for a settled leader after the submission: a minimum, and more for each GiB of the
-    #: state. An idle machine needs 18 s for a GiB (docs/benchmarks.md), a slow disk much more.
+    #: state. A slow disk needs much more than the idle machine of docs/explanation/benchmarks.md.
     settle_wait: float = 600.0
     settle_wait_per_gib: float = 300.0
 

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Generator, Sequence
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import describe_newer
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import BackupUnexpectedError
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectNotFoundError,
+    ReadingsDifferError,
+    StorageError,
+)
 from bao_backup.core.errors.verification import (
     ReceiptVersionError,
     StoredDiffersError,
@@ -28,12 +33,16 @@ from bao_backup.core.restore.compatibility import check_expected
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.snapshot.blocks import BLOCK, Blocks
 from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
+from bao_backup.flows.catalog.damage import recorded_damage
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
-from bao_backup.flows.catalog.read import Readable, compare, read_receipt, read_whole
+from bao_backup.flows.catalog.read import Readable, read_receipt
+from bao_backup.flows.catalog.reading import read_chunks, read_contents
 from bao_backup.flows.catalog.signatures import signer_of
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
 from bao_backup.flows.run_context import RunContext
 
 #: How many receipts are read at most to find a backup of the server's own cluster.
@@ -63,6 +72,7 @@ class BackupSource:
         source: where it is: the store of `settings.source`, or the file `settings.choice.file`.
         context: of the run.
         trusted: with any key here, only a backup that one of them signed counts.
+        signing_key: signs a record of damage.
         block: the size of the blocks in which the two readings are compared, in bytes.
     """
 
@@ -73,9 +83,11 @@ class BackupSource:
         context: RunContext,
         *,
         trusted: Sequence[PublicKey] = (),
+        signing_key: SigningKey | None = None,
         block: int = BLOCK,
     ) -> None:
         self._trusted = trusted
+        self._signing_key = signing_key
         self._block = block
         self._settings = settings
         self._source = source
@@ -85,6 +97,7 @@ class BackupSource:
         #: The SHA-256 of the verified data up to the end of each block.
         self._sums: list[bytes] = []
         self._warnings: list[str] = []
+        self._verified: SnapshotSource | None = None
 
     def prove(self) -> ProvenBackup:
         """Find and verify the backup.
@@ -97,9 +110,7 @@ class BackupSource:
         stored = self._source.head(key)
         location = self._location(key)
         self._context.reporter.report(f"verifying {location}")
-        contents = self._read(stored)
-        if receipt is not None:
-            compare(receipt, contents)
+        contents = self._read(stored, receipt)
         check_expected(location, self._settings.choice, contents, receipt)
         place = self._settings.source
         own = place is not None and is_in_folder(key, place.prefix)
@@ -131,7 +142,7 @@ class BackupSource:
         for each in candidates(choice, place.prefix, backups)[:_READ_OF_OTHERS]:
             try:
                 found = read_receipt(self._source, each.key).cluster.id
-            except (ObjectNotFoundError, VerificationError):
+            except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
                 continue
             if found == cluster_id:
                 raise BackupUnexpectedError(
@@ -155,16 +166,35 @@ class BackupSource:
     def _location(self, key: str) -> str:
         return f"{self._source.location}/{key}" if not self._settings.choice.file else key
 
-    def _read(self, stored: Stored) -> Contents:
+    def _read(self, stored: Stored, receipt: Receipt | None) -> Contents:
         """Verify the object, and store the digests that a second reading is compared with."""
-        blocks = Blocks(self._block)
-        self._sums = []
-        return read_whole(
-            self._source,
-            stored,
-            self._context,
-            lambda chunk: self._sums.extend(block.sum for block in blocks.feed(chunk)),
-        )
+        place = self._settings.source
+        recorder = Recorder(place.target if place else None, lambda: self._signing_key)
+        source = SnapshotSource(self._source, stored, self._context, receipt, recorder)
+        blocks, reader = Blocks(self._block), ArchiveReader()
+        self._sums = [block.sum for chunk in read_chunks(source, reader) for block in blocks.feed(chunk)]
+        self._verified = source
+        if receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
+            self._warn_of_damage(source)
+        return reader.finish()
+
+    def _warn_of_damage(self, source: SnapshotSource) -> None:
+        """Whole bytes do not rule out what `prove` or a drill found."""
+        try:
+            damaged = recorded_damage(source)
+        except (StorageError, VerificationError) as error:
+            self._warnings.append(f"it is unknown whether it was recorded as damaged: {error.why}")
+            return
+        if damaged is not None:
+            self._warnings.append(
+                f"it is recorded as damaged since {damaged.found:%Y-%m-%d}: {damaged.reason}"
+            )
+
+    def explain(self, error: StoredDiffersError) -> ReadingsDifferError:
+        """The error after `again` found other bytes. Raises as `read_chunks` if the object itself is bad."""
+        assert self._verified is not None  # noqa: S101 - `again` follows `prove`
+        read_contents(self._verified)
+        return ReadingsDifferError(error.doing, f"{error.why}, but the stored backup is whole")
 
     def again(self, stored: Stored, proven: Contents) -> Generator[bytes, None, None]:
         """Read the same object again. Each chunk is compared with the verified data before it is yielded.
@@ -214,17 +244,18 @@ class BackupSource:
         return self._newest(place)
 
     def _receipt_of(self, key: str) -> Receipt | None:
-        """The receipt of a backup that a person selected by key. None if it is missing or damaged."""
+        """The receipt of a backup that a person selected by key. None if it cannot be had."""
         if self._trusted:
             return self._signed_receipt(key)
         try:
-            return read_receipt(self._source, key)
-        except ObjectNotFoundError:
-            return None
+            return find_receipt(self._source, key)
         except ReceiptVersionError:
             raise  # a good backup, whose receipt only a newer version can read
         except VerificationError as error:
             self._warnings.append(f"its receipt is damaged, and ignored: {error.why}")
+            return None
+        except ObjectArchivedError:
+            self._warnings.append("its receipt is archived: it is verified by its own checksums alone")
             return None
 
     def _signed_receipt(self, key: str) -> Receipt:
@@ -257,6 +288,9 @@ class BackupSource:
                     receipt = read_receipt(self._source, backup.key)
             except ReceiptVersionError:
                 raise
+            except ObjectArchivedError as error:  # an older backup is not what was asked for
+                way = "" if self._trusted else f" (--key {backup.key} needs no receipt)"
+                raise ObjectArchivedError(error.doing, f"{error.why}{way}", hint=error.hint) from error
             except (ObjectNotFoundError, VerificationError) as error:
                 way = "" if self._trusted else f"; --key {backup.key} restores it"
                 self._warnings.append(f"{backup.key} is newer and was passed over: {error.why}{way}")

@@ -6,12 +6,15 @@ from contextlib import closing
 
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import RestoreCutOffError, RestoreError, RestoreUnknownError
-from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.restore.compatibility import compare_versions
 from bao_backup.core.restore.health import HealthSample, Submitted
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.nodes import Leader
+from bao_backup.core.server.throttling import pause_after_refusal
+from bao_backup.flows.leader import pause_for_rate_limit
+from bao_backup.flows.restore.receiver import find_receiver
 from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
@@ -27,7 +30,7 @@ class Submission:
     """The single submission of a snapshot.
 
     Attributes:
-        begun: whether sending has begun. It never begins again, whatever the result.
+        begun: whether sending has begun. Only a refusal by a rate limit lets it begin again.
     """
 
     def __init__(
@@ -51,7 +54,7 @@ class Submission:
         report = self._context.reporter.report
         self._context.cancellation.raise_if_cancelled()
         report(f"sending {proposal.location} to {leader.address}, {proposal.path}")
-        accepted = self._send(leader, proposal)
+        accepted = self._send_past_rate_limit(leader, proposal)
         if accepted:
             report("the server accepted the snapshot")
         else:
@@ -70,12 +73,26 @@ class Submission:
         if leader.version != shown.version:
             compare_versions(proposal.location, proposal.version, leader.version, force=self._settings.force)
         self._server.login.ensure(leader)
+        leader = find_receiver(self._server.bao, leader, follow=self._settings.follow_leader)
         written = self._context.clock.monotonic()
         lives = self._server.bao.write_marker(leader, watch_seconds + MARKER_RESERVE)
         sample = self._server.sample()
         if not sample.led_by(leader):
             raise LeaderLostError(f"look at {leader.address}", "it is not the leader any more")
         return leader, sample, written + lives - CLOCKS_DIFFER if lives > CLOCKS_DIFFER else 0.0
+
+    def _send_past_rate_limit(self, leader: Leader, proposal: Proposal) -> bool:
+        """As `_send`. A rate limit refuses a request before the server reads it, so it is sent again."""
+        waited = 0.0
+        while True:
+            try:
+                return self._send(leader, proposal)
+            except ServerThrottledError as error:
+                pause = pause_after_refusal(waited, error.retry_after)
+                if pause is None:
+                    raise
+            pause_for_rate_limit(self._context, pause, "a rate limit refuses the snapshot")
+            waited += pause
 
     def _send(self, leader: Leader, proposal: Proposal) -> bool:
         """Whether the server accepted it. False: its answer was lost. Raises if nothing was applied."""

@@ -47,8 +47,8 @@ def watch_until_known(
         context: of the run.
         longest: how many seconds to watch.
 
-    Raises RestoreNotAppliedError, RestoreSealedError; RestoreUnknownError after `longest` seconds, or if the
-    run must end.
+    Raises RestoreNotAppliedError, RestoreSealedError; RestoreUnknownError as soon as waiting cannot tell,
+    after `longest` seconds, or if the run must end.
     """
     clock, cancellation, reporter = context
     begun = clock.monotonic()
@@ -72,6 +72,11 @@ def watch_until_known(
                 if verdict is Verdict.RESTORED and (assessment.complete or out_of_time):
                     return RestoreFinding(sample, evidence)
                 seen = _describe(assessment, sample, evidence, gatherer.missing, verdict)
+            else:
+                gatherer.glance(sample)
+            if verdict is Verdict.UNKNOWN:
+                ended = "although the server has settled"
+                raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing)
             if seen != reported:
                 reporter.report(f"waiting for the server: {seen}")
                 reported = seen

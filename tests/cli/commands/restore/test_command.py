@@ -260,8 +260,8 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
     if spoil == "foreign":
         site.cluster.barrier = DevelopmentCluster().barrier
     if spoil == "slow":
-        site.cluster.apply_seconds = 1.5
-    retry = replace(QUICK, settle_wait=0.3) if spoil == "slow" else QUICK
+        site.cluster.apply_seconds = 0.3
+    retry = replace(QUICK, settle_wait=0) if spoil == "slow" else QUICK
     answer = site.command("restore", *arguments.split(), "--yes", retry=retry)
     assert answer.code == code
     assert answer.complaint.startswith(f"bao-backup: {reason}: ")
@@ -280,7 +280,7 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
         assert "nothing was restored; the safety backup is" in answer.err
     else:
         assert site.safety_keys() == []
-    site.cluster.settled.wait(10)
+    site.cluster.settled.wait()
 
 
 def test_without_a_safety_backup_there_is_no_way_back(site: RestoreWorld) -> None:

@@ -9,13 +9,14 @@ import select
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
 from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
-from tests.cli.world import plain_environment
+from tests.cli.world import TIMEOUT, plain_environment
 
 from bao_backup.adapters.devserver import DevelopmentCluster
 
@@ -48,10 +49,10 @@ class Terminal:
         os.close(theirs)
         self.shown = ""
 
-    def until(self, words: str) -> None:
-        """Read until it shows this."""
-        end = time.monotonic() + 60
-        while words not in self.shown:
+    def until(self, pattern: str) -> None:
+        """Read until it shows a match of this regular expression."""
+        end = time.monotonic() + TIMEOUT
+        while not re.search(pattern, self.shown):
             assert time.monotonic() < end, self.shown
             assert self._read(), self.shown
 
@@ -63,7 +64,7 @@ class Terminal:
         """Read on to its end; its exit code."""
         while self._read():
             pass
-        return self.process.wait(60)
+        return self.process.wait(TIMEOUT)
 
     @property
     def out(self) -> str:
@@ -80,7 +81,7 @@ class Terminal:
             self.process.stdout.close()
 
     def _read(self) -> bool:
-        if not select.select([self._ours], [], [], 60)[0]:
+        if not select.select([self._ours], [], [], TIMEOUT)[0]:
             return False
         try:
             data = os.read(self._ours, 65536)
@@ -144,20 +145,32 @@ def test_what_to_do_next_follows_the_outcome(site: RestoreWorld) -> None:
         assert following.startswith("next: restart every server, and unseal it with the unseal keys")
 
 
+class Held(threading.Event):
+    """An event that only the test sets."""
+
+    release = threading.Event.set
+
+    def set(self) -> None:
+        """Ignore the server."""
+
+
 def test_the_line_says_that_it_waits_for_the_server(site: RestoreWorld) -> None:
     """With the time since the snapshot was sent, not with the speed of the transfer."""
-    site.cluster.apply_seconds = 2.5
+    site.cluster.apply_seconds = 0.01
+    site.cluster.settled = settled = Held()
+    settled.release()
     with closing(Terminal(site, "--latest", "--yes")) as terminal:
         terminal.until("the server accepted the snapshot")
-        terminal.until("waiting for the server 0:00:01")
+        terminal.until("waiting for the server 0:00:(?!00)..")
+        settled.release()
         assert terminal.end() == 0
 
 
 def test_the_time_that_a_person_takes_does_not_count(site: RestoreWorld) -> None:
     """The deadline does not run during the question."""
-    with closing(Terminal(site, "--latest", "--deadline", "10s")) as terminal:
+    with closing(Terminal(site, "--latest", "--deadline", "30s")) as terminal:
         terminal.until(QUESTION)
-        time.sleep(11)
+        time.sleep(31)
         assert terminal.process.poll() is None, terminal.shown
         terminal.type("yes\n")
         assert terminal.end() == 0, terminal.shown
@@ -204,7 +217,7 @@ def test_a_pipe_is_no_terminal(site: RestoreWorld) -> None:
         input="yes\n",
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=TIMEOUT,
         check=False,
     )
     assert (done.returncode, done.stdout) == (1, "")

@@ -25,7 +25,7 @@ def archive(name: str) -> bytes:
 
 
 FILES: dict[str, tuple[Callable[[], bytes], str, str]] = {
-    "a whole one, unpacked": (lambda: gzip.decompress(GENUINE), "ArchiveCorrupt", "it is not gzip"),
+    "a whole one, unpacked": (lambda: gzip.decompress(GENUINE), "SnapshotPacked", "gzip -c < some.snap"),
     "another archive": (lambda: archive("notes"), "ArchiveCorrupt", "it is not gzip"),
     "another archive, packed": (
         lambda: gzip.compress(archive("notes")),
@@ -53,8 +53,10 @@ def test_what_is_no_snapshot(
         *["--yes", "--no-safety-backup"],
         config=None,
     )
-    assert (answer.code, answer.out) == (6, "")
-    assert answer.complaint.startswith(f"bao-backup: {reason}: prove some.snap: ")
+    code, doing = (1, "read") if reason == "SnapshotPacked" else (6, "prove")
+    assert (answer.code, answer.out) == (code, "")
+    assert answer.complaint.startswith(f"bao-backup: {reason}: {doing} some.snap: ")
     assert why in answer.complaint
-    assert "use a complete file" in answer.complaint
+    hint = "unpack it" if code == 1 else "it is no snapshot" if "another" in kind else "use a complete file"
+    assert hint in answer.complaint
     assert "the store" not in answer.complaint

@@ -20,7 +20,7 @@ from bao_backup.core.reconcile.restore.decide import decide_restore
 from bao_backup.core.reconcile.restore.observed import DiscardRun, StartRestore
 from bao_backup.core.reconcile.restore.preflight import LOCKED, restore_preflight
 
-PAGE = Path(__file__).parents[4] / "docs" / "errors.md"
+PAGE = Path(__file__).parents[4] / "docs/reference/errors.md"
 DAY = 24 * 60 * MINUTE
 UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
 FORCE = {"spec.force": True, "spec.overrideOperationLock": True}
@@ -64,6 +64,18 @@ WAITS: dict[str, tuple[Callable[[RestoreWorld], object], str, str, Callable[[Res
         lambda w: w.configure({"status.restore": {"name": "x"}}),
         "RestoreInProgress",
         "status.restore",
+        lambda w: w.configure(),
+    ),
+    "a hold after a restore": (
+        lambda w: w.configure({"metadata.annotations": {"openbao.org/restore-hold": "uid"}}),
+        "RestoreHold",
+        "openbao.org/restore-hold",
+        lambda w: w.configure(),
+    ),
+    "break-glass": (
+        lambda w: w.configure({"status.breakGlass": {"active": True, "nonce": "n"}}),
+        "BreakGlass",
+        "status.breakGlass",
         lambda w: w.configure(),
     ),
     "the lock": (lambda w: w.lock(UPGRADE), "OperationLocked", UPGRADE.holder, lambda w: w.lock(None)),

@@ -56,7 +56,7 @@ initialised and unsealed:
 A server that demands a client certificate is shown that of BAO_CLIENT_CERT
 and BAO_CLIENT_KEY.
 \b
-The login needs more rights than the one for backups. This prints them:
+The login needs more permissions than the one for backups. This prints them:
   bao-backup policy server --for restore --config clusters.yaml
 \b
 Exit code 9 means: nobody knows whether the server has the backup. Do not
@@ -100,6 +100,12 @@ def _options(command: Any) -> Any:
         ),
         click.option("--server-name", metavar="NAME", default="", help="Server name in the certificates."),
         allow_insecure_option,
+        click.option(
+            "--follow-leader",
+            is_flag=True,
+            help="If the address is a load balancer, send the backup and the token to the address that the"
+            " leader advertises.",
+        ),
         click.option(
             "--token-file",
             type=file,
@@ -157,7 +163,7 @@ def _options(command: Any) -> Any:
             default="",
             help="Refuse a backup of a cluster with another id.",
         ),
-        state_option("State folder of the embedded manager. Its lock keeps backups and the restore apart."),
+        state_option("State directory of the manager. Its lock keeps backups and the restore apart."),
         click.option(
             "--result",
             type=file,
@@ -265,6 +271,7 @@ def _choice(given: dict[str, Any]) -> RestoreChoice:
     return RestoreChoice(
         **{name: given[name] for name in names},
         accept_other_keys=given["accept_other_keys"],
+        follow_leader=given["follow_leader"],
         allow_insecure=given["allow_insecure"],
         deadline=given["deadline"],
         safety=not given["no_safety_backup"],

@@ -46,7 +46,8 @@ def find_out(
     if former and "/" not in former and settings.safety is not None:
         former = f"{settings.safety.prefix}/{former}"
     ports, retry = RestorePorts(), retry_policy(RestoreRetryPolicy, given["wait"])
-    with reporter_for() as reporter, stopped_by_signals(deadline_of(choice).total_seconds()) as stop:
+    with reporter_for() as reporter, stopped_by_signals() as stop:
+        stop.limit(deadline_of(choice).total_seconds(), "--deadline")
         there, safety = stores_of(settings, os.environ, ports)
         found = compare(
             settings,

@@ -10,10 +10,12 @@ from datetime import UTC, datetime, timedelta
 from math import ceil
 from typing import Any, NamedTuple
 
-from bao_backup.adapters.kubernetes.api.client import CLUSTERS, RESTORES, Json, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
+from bao_backup.adapters.kubernetes.cache.reading import find_cluster
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, with_api
+from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.command_line import on_command_line
 from bao_backup.cli.selection.manager import ManagerSelection
@@ -79,7 +81,8 @@ def restore(
         raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
     now = datetime.now(UTC)
     found = _find(manager, source.cluster)
-    document = document_of(found.document, choice, now)
+    wanted = document_of(found.document, choice, now)
+    document = with_api(manager, lambda api: fit_to_crd(api, found.known, wanted))
     with stopped_by_signals() as stop:
         for line in _in_words(found, document, now):
             print_message(line)
@@ -97,7 +100,7 @@ def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
 
     async def get(api: KubernetesApi) -> CachedCluster:
         try:
-            return CachedCluster.of(await api.get(CLUSTERS, namespace or "default", name))
+            return await find_cluster(api, namespace or "default", name)
         except KubernetesMissingError as error:
             hint = "kubectl get baoc -A shows them"
             raise ConfigurationError(f"restore {cluster}", "there is no such cluster", hint=hint) from error
@@ -118,7 +121,7 @@ def document_of(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -
         "expectedClusterID": choice.cluster_id,
     }
     document = {
-        "apiVersion": "openbao.org/v1alpha1",
+        "apiVersion": cluster.api_version,
         "kind": "OpenBaoRestore",
         "metadata": {
             "name": f"{names.name[:47].rstrip('-.')}-{now:%Y%m%d-%H%M%S}",
@@ -192,22 +195,25 @@ def _backup_in_words(found: _ClusterToRestore, source: Mapping[str, Any], now: d
 
 async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> RestoreStatus:
     namespace, name = document["metadata"]["namespace"], document["metadata"]["name"]
-    await api.create(RESTORES, namespace, document)
+    kind = (document["apiVersion"], RESTORES[1])
+    await api.create(kind, namespace, document)
     print_message(f"the restore {namespace}/{name} is asked for")
     try:
-        return await _follow(api, namespace, name, stop)
+        return await _follow(api, kind, namespace, name, stop)
     except InterruptedRunError:
         print_message(f"it goes on: kubectl -n {namespace} get obrestore {name} -o wide --watch")
         raise
 
 
-async def _follow(api: KubernetesApi, namespace: str, name: str, stop: Cancellation) -> RestoreStatus:
+async def _follow(
+    api: KubernetesApi, kind: Kind, namespace: str, name: str, stop: Cancellation
+) -> RestoreStatus:
     begun, reported, status = datetime.now(UTC), "", RestoreStatus()
     while status.phase not in FINAL_PHASES:
         stop.raise_if_cancelled()
         try:
             with suppress(KubernetesUnreachableError):  # the restore continues without this command
-                status = CachedRestore.of(await api.get(RESTORES, namespace, name)).read_status()
+                status = CachedRestore.of(await api.get(kind, namespace, name)).read_status()
         except KubernetesMissingError as error:
             why = "its document was deleted; the log of its Job has the outcome"
             raise RestoreUnknownError(f"follow the restore {namespace}/{name}", why) from error
@@ -228,18 +234,19 @@ def _report_end(
     if output == "json":
         print_json({"namespace": names["namespace"], "name": names["name"], "status": status})
     well = status.phase is RestorePhase.COMPLETED
+    complete = status.condition("RestoreComplete")
+    reason = status.reason or (complete.reason if complete else "")  # the OpenBao operator's CRD drops it
     if not well:
-        print_message(f"bao-backup: {status.reason}: {status.message}")
+        print_message(f"bao-backup: {reason}: {status.message}")
     elif output != "json":
         write_out(status.message)
     if status.safety_backup_key:
         print_message(f"the way back: {_way_back(manager, found, status.safety_backup_key)}")
     if well:
         return 0
-    complete = status.condition("RestoreComplete")
     if complete is not None and complete.status == "Unknown":
         return RestoreUnknownError.exit_code
-    return exit_code_of(status.reason)
+    return exit_code_of(reason)
 
 
 def _way_back(manager: ManagerSelection, found: _ClusterToRestore, key: str) -> str:

@@ -115,6 +115,7 @@ def way_back(
         words.append("--force")
     if choice.accept_other_keys:
         words.append("--accept-other-keys")
+    words += ["--follow-leader"] * choice.follow_leader
     if token := choice.token_file or choice.token_variable:
         needs.append(f"the way back needs a token that the restored data knows: put it into {token}")
     elif choice.token_helper:

@@ -51,8 +51,9 @@ _EXPIRED_MESSAGE = (
 )
 COPIED = "DocumentCopied"
 _COPIED_MESSAGE = (
-    "the document comes from a backup of Kubernetes, without its status, so it may have been carried out long"
-    " ago, and nothing was done; create a new document if the restore is wanted"
+    "the document comes from a backup of Kubernetes or from the other API group, without its status, so it"
+    " may have been carried out long ago, and nothing was done; create a new document if the restore is"
+    " wanted"
 )
 _SUSPENDED_MESSAGE = (
     ", not by this manager, and keeps the cluster's lock: delete it, after which nobody knows what the server"

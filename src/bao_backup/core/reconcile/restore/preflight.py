@@ -6,6 +6,7 @@ from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
 from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_holding
+from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 from bao_backup.core.reconcile.backup.preflight import describe_problems
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 
@@ -24,6 +25,7 @@ def restore_preflight(observed: ObservedRestore, document: OpenBaoRestore) -> Bl
         )
     return (
         _cluster_usable(observed, cluster)
+        or restore_hold(observed.cluster_document)
         or _name_free(observed)
         or _first_in_line(observed, cluster)
         or _no_backup(cluster)
@@ -87,18 +89,7 @@ def _no_backup(cluster: Observed) -> Blocked | None:
 
 
 def _stable(observed: ObservedRestore) -> Blocked | None:
-    status = observed.cluster_document.status if observed.cluster_document else None
-    if status is not None and status.upgrade is not None:
-        return Blocked(
-            reason="UpgradeInProgress",
-            message="status.upgrade of the cluster is set: an upgrade is in progress",
-        )
-    if status is not None and status.restore is not None:
-        return Blocked(
-            reason="RestoreInProgress",
-            message="status.restore of the cluster is set: a restore is in progress",
-        )
-    return None
+    return operation_in_status(observed.cluster_document, of=" of the cluster")
 
 
 def _lock_free(observed: ObservedRestore, document: OpenBaoRestore, cluster: Observed) -> Blocked | None:

@@ -1,0 +1,44 @@
+"""Restores a whole cluster for the API."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+
+from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
+from bao_backup.api.operation import OnProgress, operation
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.executor.restore import RestorePorts, execute_restore
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.run_context import RunContext
+from bao_backup.managers.folders import default_state
+
+
+def restore_cluster(
+    target: RestoreTarget,
+    find_settings: Callable[[RunContext], RestoreSettings],
+    environment: Mapping[str, str],
+    confirm: Callable[[Proposal], bool],
+    progress: OnProgress | None,
+) -> CompletedRestore:
+    """Restore under the target's lock. See `Catalogue.restore`."""
+    locks = RestoreLocks(default_state(), target)
+    locks.check()
+    with operation(progress) as context:
+        settings = find_settings(context)
+
+        def agree(proposal: Proposal, _: Cancellation) -> None:
+            if confirm(proposal) is not True:
+                doing = f"restore {settings.namespace}/{settings.name}"
+                raise ConfigurationError(doing, "confirm did not return True", hint="nothing was changed")
+
+        context.cancellation.limit(settings.deadline_seconds)
+        ended = execute_restore(
+            settings, context, environment, agree, lambda: locks.hold(datetime.now(UTC)), RestorePorts()
+        )
+        if ended.restored is None:
+            assert ended.error is not None  # noqa: S101 - it has one of the two
+            raise ended.error
+        return ended.restored

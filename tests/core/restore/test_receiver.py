@@ -1,0 +1,31 @@
+"""To which addresses a snapshot may be sent."""
+
+from __future__ import annotations
+
+import pytest
+
+from bao_backup.core.restore.receiver import reaches_leader
+from bao_backup.core.server.nodes import Node, NodeState
+from bao_backup.core.server.routes import Balancing, Route
+
+ACTIVE, STANDBY = (
+    Node(address="https://bao", state=state) for state in (NodeState.ACTIVE, NodeState.STANDBY)
+)
+ONE, THREE = ("a",), ("a", "b", "c")
+ROWS = {
+    "one node": (Route(), [ACTIVE], THREE, True),
+    "TCP passthrough": (Route(balancing=Balancing.PER_CONNECTION), [ACTIVE], THREE, True),
+    "for each request": (Route(balancing=Balancing.PER_REQUEST), [ACTIVE], ONE, False),
+    "that, as api_addr": (Route(balancing=Balancing.PER_REQUEST, advertised=True), [ACTIVE], THREE, False),
+    "a proxy before the only node": (Route(proxy="nginx"), [ACTIVE], ONE, True),
+    "a proxy before three": (Route(proxy="nginx"), [ACTIVE], THREE, False),
+    "a proxy before an unknown number": (Route(proxy="nginx"), [ACTIVE], None, False),
+    "a proxy for each node": (Route(proxy="nginx"), [ACTIVE, STANDBY, STANDBY], THREE, True),
+    "a proxy as the leader's api_addr": (Route(proxy="nginx", advertised=True), [ACTIVE], THREE, True),
+}
+
+
+@pytest.mark.parametrize(("route", "nodes", "members", "certain"), ROWS.values(), ids=ROWS)
+def test_addresses(route, nodes, members, certain) -> None:
+    """Only to those that cannot give it to a standby."""
+    assert reaches_leader(route, nodes, members) == certain

@@ -1,0 +1,30 @@
+"""Clusters that only the tests of a restore's outcome restore into."""
+
+from contextlib import ExitStack
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import program
+from tests.servers.restore.desk import Desk
+
+
+@pytest.fixture
+def desk_of(tmp_path, _restorable):
+    """A desk at a cluster of that program with this many healthy nodes."""
+    return lambda name, count: Desk(tmp_path, _restorable(name, count))
+
+
+@pytest.fixture(scope="module")
+def _restorable(tmp_path_factory, authority):
+    running = {}
+    with ExitStack() as stack:
+
+        def give(name, count):
+            if (name, count) not in running:
+                folder = tmp_path_factory.mktemp("truth")
+                cluster = RaftCluster(folder, program(name), count=count, authority=authority)
+                running[name, count] = stack.enter_context(cluster)
+            running[name, count].settle()
+            return running[name, count]
+
+        yield give

@@ -1,0 +1,186 @@
+"""The truth table of a restore on real servers that are in use: old backups, clients, and neighbours.
+
+| the server | the answer |
+|---|---|
+| lets tokens, leases and wrapped responses of the backup expire | restored |
+| has clients that update, create and delete | restored |
+| has such clients, and loses its leader | what the next leader has |
+| has the data of a neighbouring backup | unknown: that backup fits better |
+| was changed in many records since the restore | unknown: another backup would look the same |
+"""
+
+import itertools
+import threading
+from contextlib import contextmanager
+
+import pytest
+from tests.harness import client
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.harness.process import wait_until
+from tests.servers.restore.desk import quietly
+
+from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError, SnapshotNewerError
+
+pytestmark = pytest.mark.servers
+each_product = pytest.mark.parametrize("name", [OPENBAO, VAULT])
+
+
+def namespaces_of(cluster, name):
+    """The root namespace, and a new one where the product has them; each as the prefix of a path."""
+    if not cluster.program.is_openbao:
+        return [""]
+    cluster.ask("POST", f"sys/namespaces/{name}", {})
+    return ["", f"{name}/"]
+
+
+def issue_what_expires(cluster, namespace):
+    """Ten tokens, a cubbyhole, a lease and a wrapped response, which all live for three seconds."""
+    ask, leader = cluster.ask, cluster.leader()
+    ask("POST", f"{namespace}sys/mounts/ssh", {"type": "ssh", "config": {"default_lease_ttl": "3s"}})
+    role = {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"}
+    ask("POST", f"{namespace}ssh/roles/otp", role)
+    ask("POST", f"{namespace}ssh/creds/otp", {"ip": "127.0.0.1"})
+    for ttl in ("3s",) * 9 + ("1h",):
+        token = ask("POST", f"{namespace}auth/token/create", {"ttl": ttl, "policies": ["default"]})
+    for path, body in (("cubbyhole/x", {"a": "b"}), ("auth/token/renew-self", {"increment": "3s"})):
+        ask("POST", namespace + path, body, token=token["auth"]["client_token"])
+    headers = {"X-Vault-Token": cluster.root_token, "X-Vault-Wrap-TTL": "3s"}
+    url = f"{leader.url}/v1/{namespace}sys/wrapping/wrap"
+    wrapped = client.request("POST", url, body=b'{"a": "b"}', headers=headers, context=leader.context)
+    assert wrapped.status == 200
+
+
+@each_product
+def test_an_old_backup(desk_of, name):
+    """Most of what only the backup has expires while it is restored. That leaves no doubt."""
+    desk = desk_of(name, 1)
+    cluster, auth = desk.cluster, desk.root()
+    cluster.write_secret("value", {"value": "old"})
+    namespaces = namespaces_of(cluster, "old")
+    for namespace in namespaces:
+        issue_what_expires(cluster, namespace)
+    desk.back_up(auth)
+    cluster.write_secret("value", {"value": "new"})
+
+    def expired():
+        paths = [f"{namespace}sys/leases/lookup/auth/token/create?list=true" for namespace in namespaces]
+        return all(
+            cluster.leader().request("GET", path, token=cluster.root_token).status == 404 for path in paths
+        )
+
+    wait_until("the tokens to expire", expired, seconds=60, every=0.2)
+    assert desk.restore(auth).warnings == ()
+    assert desk.data() == "old"
+    wait_until("the restored tokens to expire", expired, seconds=60, every=0.2)
+    assert desk.find_out(auth) == "old"
+    desk.safety_key = ""
+    assert desk.find_out(auth) == "old", "all other records are equal, so no safety backup is needed"
+
+
+@contextmanager
+def clients(cluster, namespaces):
+    """In each namespace they update three versioned secrets, create one, and delete an older one."""
+    ended, rounds = threading.Event(), itertools.count()
+
+    def write():
+        number = next(rounds)
+        for namespace in namespaces:
+            for hot in range(3):
+                cluster.ask("POST", f"{namespace}busy/data/hot{hot}", {"data": {"n": number}})
+            cluster.ask("POST", f"{namespace}busy/data/job{number}", {"data": {"n": number}})
+            cluster.ask("DELETE", f"{namespace}busy/metadata/job{number - 2}")
+
+    def keep_writing():
+        while not ended.wait(0.3):
+            quietly(write)
+
+    for namespace in namespaces:
+        cluster.ask("POST", f"{namespace}sys/mounts/busy", {"type": "kv-v2"})
+        wait_until(
+            "the engine",
+            lambda at=f"{namespace}busy/config": quietly(lambda: cluster.ask("GET", at)),
+            seconds=60,
+        )
+    write()
+    thread = threading.Thread(target=keep_writing)
+    thread.start()
+    try:
+        yield write
+    finally:
+        ended.set()
+        thread.join()
+
+
+@each_product
+def test_clients_write_all_the_time(desk_of, name):
+    """Between backups, during the restore and after it; a backup that was taken since is no neighbour."""
+    desk = desk_of(name, 1)
+    with clients(desk.cluster, namespaces_of(desk.cluster, "team")) as write:
+        auth = desk.prepare(lambda desk: desk.root())
+        key = desk.key
+        desk.back_up_next()
+        desk.key = key
+        desk.restore(auth)
+        assert desk.data() == "old"
+        write()
+        desk.back_up_next()
+        desk.key = key
+        assert desk.find_out(auth) == "old"
+
+
+def test_clients_write_and_the_leader_dies(desk_of):
+    """Their writes make neither the old data look restored, nor the backup's look old."""
+    desk = desk_of(OPENBAO, 3)
+    leader = desk.cluster.leader()
+    with clients(desk.cluster, [""]):
+        auth = desk.prepare(lambda desk: desk.root())
+        desk.accepted = lambda: desk.cluster.kill(leader)
+        try:
+            desk.restore(auth)
+        except RestoreNotAppliedError:
+            said = "new"
+        else:
+            said = "old"
+        assert said == desk.data()
+        assert desk.find_out(auth) == desk.data()
+
+
+@each_product
+def test_neighbouring_backups(desk_of, name):
+    """They differ by one secret that was deleted, created or updated, and the server has lost them all."""
+    desk = desk_of(name, 1)
+    cluster, auth = desk.cluster, desk.root()
+    cluster.ask("POST", "sys/mounts/near", {"type": "kv"})
+    for number in range(30):
+        cluster.ask("POST", f"near/{number}", {"a": "b"})
+    keys = [desk.back_up_next()]
+    for method, path in (("POST", "0"), ("DELETE", "1"), ("POST", "new"), ("POST", "2"), ("DELETE", "3")):
+        cluster.ask(method, f"near/{path}", {"a": "c"})
+        keys.append(desk.back_up_next())
+    cluster.ask("DELETE", "sys/mounts/near")
+    desk.key = restored = keys.pop(2)
+    assert desk.restore(auth).warnings == ()
+    assert desk.find_out(auth) == "old"
+    for desk.key in keys:
+        with pytest.raises(RestoreUnknownError) as caught:
+            desk.find_out(auth)
+        assert "run this again with --key" in caught.value.hint
+
+    desk.key = restored
+    for number in range(30):
+        cluster.ask("POST", f"near/{number}", {"a": "d"})
+    with pytest.raises(RestoreUnknownError, match="so much differs that it may be another backup's"):
+        desk.find_out(auth)
+
+
+def test_another_product_is_named_before_anything_is_sent(desk_of):
+    """Both have versions 2.x."""
+    openbao, vault = desk_of(OPENBAO, 1), desk_of(VAULT, 1)
+    for desk in (openbao, vault):
+        desk.back_up(desk.root())
+    assert not [warning for warning in vault.propose(vault.root()).warnings if "is from" in warning]
+    openbao.store, vault.store = vault.store, openbao.store
+    warnings = openbao.propose(openbao.root()).warnings
+    assert [warning for warning in warnings if "is from Vault, and the server is OpenBao" in warning]
+    with pytest.raises(SnapshotNewerError, match=r"from OpenBao .*, and the server is Vault"):
+        vault.propose(vault.root())
