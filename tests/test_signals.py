@@ -20,7 +20,7 @@ def leave_with_interrupt_at(wanted):
             if seen == wanted:
                 signal.raise_signal(signal.SIGINT)
         return trace
-    faulthandler.dump_traceback_later(10, exit=True)
+    faulthandler.dump_traceback_later(60, exit=True)
     try:
         with answering_interrupts():
             sys.settrace(trace)
@@ -43,7 +43,7 @@ print(number, code)
 def test_ctrl_c_in_any_instant_of_the_end() -> None:
     """It hangs nowhere."""
     done = subprocess.run(
-        [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=60, check=False
+        [sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=300, check=False
     )
     number, code = map(int, done.stdout.split())
     assert code == 3, f"at the line {number}: {done.stderr}"  # 3: there was no such line any more

@@ -141,8 +141,8 @@ def test_a_signal_in_mid_stream_has_a_result(run: Run) -> None:
     """And no object is visible."""
 
     def end() -> None:
-        os.kill(os.getpid(), signal.SIGTERM)
-        time.sleep(0.5)  # this is the upload's thread: the main one is to hear the signal meanwhile
+        # This is the upload's thread. The main one might hear a real signal only after the upload.
+        signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
 
     run.site.reporter.at_bytes = (2000, end)
     run.end()
@@ -190,12 +190,12 @@ def test_no_retention_follows_a_failure(run: Run) -> None:
     ("fault", "words"),
     [
         (Fault("delete", StorageDeniedError("delete", "403")), f"not dropped: {EARLIER}: 403"),
-        (Fault("list", StorageUnavailableError("list", "503"), call=5), f"not dropped: {EARLIER}: 503"),
+        (Fault("list", StorageUnavailableError("list", "503"), call=4), f"not dropped: {EARLIER}: 503"),
         (
-            Fault("list", ConfigurationError("list", "no such thing"), call=5),
+            Fault("list", ConfigurationError("list", "no such thing"), call=4),
             f"not dropped: {EARLIER}: no such thing",
         ),
-        (Fault("list", ValueError(SECRET), call=5), f"not dropped: {EARLIER}: ValueError"),
+        (Fault("list", ValueError(SECRET), call=4), f"not dropped: {EARLIER}: ValueError"),
     ],
 )
 def test_retention_that_fails_leaves_a_success_with_a_warning(run: Run, fault: Fault, words: str) -> None:
@@ -235,13 +235,19 @@ def test_the_mark_is_written_before_the_receipt(run: Run) -> None:
 
 
 @pytest.mark.parametrize("error", [StorageUnavailableError("list", "503"), ValueError(SECRET)])
-@pytest.mark.parametrize(("call", "words"), [(2, "not compared with the backup before"), (4, "not listed")])
+@pytest.mark.parametrize(
+    ("call", "before", "words"),
+    [
+        (2, [], "not compared with the backup before"),
+        (4, [Fault("list", StorageUnavailableError("list", "503"), call=3)], "not listed"),
+    ],
+)
 def test_retention_waits_where_backups_cannot_be_listed(
-    run: Run, error: Exception, call: int, words: str
+    run: Run, error: Exception, call: int, before: list[Fault], words: str
 ) -> None:
     """It might drop data that the new backup has lost."""
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
-    run.store = FaultyStore(run.site.store, [Fault("list", error, call=call)])
+    run.store = FaultyStore(run.site.store, [*before, Fault("list", error, call=call)])
     ended = run.end()
     assert (ended.error, run.written.outcome) == (None, Outcome.SUCCEEDED)
     (warning,) = run.written.warnings

@@ -5,19 +5,28 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from importlib.util import find_spec
 
-from tests.cli.world import plain_environment
+import pytest
+from msgspec.structs import replace
+from tests.cli.world import World, plain_environment
+from tests.contracts.storage.stores import s3_credentials
 
+from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
+from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 
+LIBRARIES = {"azure.core", "botocore", "cryptography", "google.auth", "requests"}
 #: What a run that the environment configures has no use for.
 UNUSED = {
+    *LIBRARIES,
     "asyncio",
     "bao_backup.adapters.devserver",
     "bao_backup.adapters.local",
@@ -37,40 +46,121 @@ UNUSED = {
     "prometheus_client",
     "rich",
     "sqlite3",
-    "traceback",
     "yaml",
     "zoneinfo",
 }
-#: Servers that do not answer.
-DEAD_URL = ServerAccess(
-    connection=ConnectionSpec(addresses=("http://127.0.0.1:1",)),
-    auth=Auth(method=AuthMethod.TOKEN, file="/nowhere"),
-)
+#: What only restores, checks and readings of stored backups use.
+UNUSED_BY_BACKUPS = {
+    *UNUSED,
+    "bao_backup.adapters.openbao.restore",
+    "bao_backup.core.check",
+    "bao_backup.core.errors.restore",
+    "bao_backup.core.restore.compatibility",
+    "bao_backup.core.restore.preconditions",
+    "bao_backup.core.restore.proposal",
+    "bao_backup.executor.restore",
+    "bao_backup.executor.tasks",
+    "bao_backup.flows.barrier",
+    "bao_backup.flows.catalog.reading",
+    "bao_backup.flows.check",
+    "bao_backup.flows.restore",
+}
+OPEN = """
+import sys
+from bao_backup.adapters.storage import open_store
+from bao_backup.core.documents.target_url import parse_target_url
+open_store(parse_target_url("s3://backups?region=cn-north-1"), {"accessKeyId": "a", "secretAccessKey": "b"})
+open_store(parse_target_url("azure://backups?account=team"), {"accountKey": "a2V5"})
+sys.exit(" ".join(sys.modules.keys() & sys.argv) or None)
+"""
 RUN = """
 import json, sys
 from bao_backup.cli.main import main
 loaded_by_the_command_line = sorted(sys.modules)
-code = main(["backup"])
+code = main(sys.argv[1:])
 print(json.dumps([code, sorted(sys.modules), loaded_by_the_command_line]))
 """
 
 
-def test_a_run_by_the_environment_loads_only_what_it_uses() -> None:
-    """It runs until it reaches the store, which does not exist, and ends."""
-    settings = RunSettings(
-        namespace="default",
-        name="prod",
-        bao=DEAD_URL,
-        target=Target(provider=Provider.FILE, path="/nowhere"),
-    )
-    environment = plain_environment(**to_environment(settings))
+@pytest.fixture
+def world(tmp_path):
+    """A folder for backups."""
+    world = World(tmp_path)
+    world.target.mkdir()
+    return world
+
+
+@pytest.fixture
+def backup(world):
+    """The settings of a backup of a development server."""
+    with DevelopmentServer(DevelopmentCluster()) as server:
+        world.set_token(server.cluster.root_token)
+        yield RunSettings(
+            namespace="default",
+            name="prod",
+            bao=ServerAccess(
+                connection=ConnectionSpec(addresses=(server.address,)),
+                auth=Auth(method=AuthMethod.TOKEN, file=str(world.folder / "secrets/token/token")),
+            ),
+            target=Target(provider=Provider.FILE, path=str(world.target)),
+        )
+
+
+def loaded_by(command, variables):
+    """The modules that a whole, successful run has loaded."""
     done = subprocess.run(
-        [sys.executable, "-c", RUN], env=environment, capture_output=True, text=True, timeout=60, check=True
+        [sys.executable, "-c", RUN, command],
+        env=plain_environment(**variables),
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=True,
     )
-    code, loaded, at_first = json.loads(done.stdout)
-    assert code == 5
-    assert "BucketNotFound" in done.stderr
-    assert "bao_backup.flows.backup.run" in loaded
-    assert not UNUSED & set(loaded)
+    code, loaded, at_first = json.loads(done.stdout.splitlines()[-1])
+    assert code == 0, done.stderr
     # Ctrl-C in the first moments is answered because nothing large is loaded before.
     assert not {"click", "msgspec"} & set(at_first)
+    return set(loaded)
+
+
+def test_a_backup_and_its_restore_load_only_what_they_use(world, backup):
+    """Both are configured by the environment, and run to their end."""
+    assert loaded_by("backup", to_environment(backup)) & (UNUSED_BY_BACKUPS | {"traceback"}) == set()
+    place = of_restore.BackupLocation(target=backup.target, prefix="default/prod")
+    restore = of_restore.RestoreSettings(
+        namespace="default",
+        name="prod",
+        bao=backup.bao,
+        choice=of_restore.BackupChoice(latest=True),
+        source=place,
+        safety=place,
+    )
+    assert loaded_by("restore", of_restore.to_environment(restore)) & (UNUSED | {"traceback"}) == set()
+    assert any("pre-restore" in name for name in world.files())
+
+
+def test_so_does_a_backup_with_retention(world, backup):
+    """It compares itself with an earlier one, and deletes one. Its thread pool loads `traceback`."""
+    dropped, _ = world.add(0), world.add(1)
+    settings = replace(backup, retention=RetentionPolicy(max_count=2))
+    assert loaded_by("backup", to_environment(settings)) & UNUSED_BY_BACKUPS == set()
+    assert dropped not in world.files()
+
+
+@pytest.mark.servers
+def test_static_keys_load_no_library_of_a_cloud(backup, minio, bucket):
+    """Not for the requests that the storage library cannot send either."""
+    settings = replace(backup, target=Target(bucket=bucket, endpoint=minio.url))
+    keys = s3_credentials(minio)
+    variables = {"AWS_ACCESS_KEY_ID": keys["accessKeyId"], "AWS_SECRET_ACCESS_KEY": keys["secretAccessKey"]}
+    assert loaded_by("backup", to_environment(settings) | variables) & LIBRARIES == set()
+
+
+def test_nor_does_amazons_endpoint():
+    """Opening the store finds the endpoint, and sends nothing."""
+    subprocess.run([sys.executable, "-c", OPEN, *LIBRARIES], env=plain_environment(), check=True)
+
+
+def test_the_unused_modules_exist():
+    """A module that was renamed would never be found among the loaded ones."""
+    assert [name for name in sorted(UNUSED_BY_BACKUPS) if find_spec(name) is None] == []

@@ -136,12 +136,9 @@ def test_what_blocks_is_closed_at_the_deadline() -> None:
 
 def test_no_alarm_is_left_behind() -> None:
     """A thread that waits for a past deadline would keep the program from ending."""
-    before = threading.active_count()
+    before = set(threading.enumerate())  # of other tests; they may end at any time
     stop = Cancellation(SystemClock(), seconds=3600)
     with stop.closing(lambda: None):
-        pass
-    for _ in range(100):
-        if threading.active_count() == before:
-            break
-        time.sleep(0.01)
-    assert threading.active_count() == before
+        (alarm,) = (new for new in set(threading.enumerate()) - before if isinstance(new, threading.Timer))
+    alarm.join(60)
+    assert not alarm.is_alive()

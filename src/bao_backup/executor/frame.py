@@ -27,8 +27,8 @@ class Settings(Protocol):
     """The settings of a run."""
 
     @property
-    def deadline_seconds(self) -> float:
-        """How long the run may take."""
+    def deadline_seconds(self) -> float | None:
+        """How long the run may take. None: no limit."""
         ...
 
 
@@ -49,7 +49,7 @@ S = TypeVar("S", bound=Settings)
 O = TypeVar("O", bound=Outcome)  # noqa: E741 - an outcome
 
 
-def run_framed(
+def run_framed(  # noqa: PLR0913 - most are keywords
     load: Callable[[], S],
     run: Callable[[S, RunContext], O],
     fail: Callable[[BaoBackupError, datetime, datetime], O],
@@ -59,6 +59,7 @@ def run_framed(
     last: bool,
     clock: Clock,
     reporter: Reporter,
+    deadline_setting: str = "",
 ) -> O:
     """Load the settings, execute one run, write its result, and return its outcome.
 
@@ -73,6 +74,7 @@ def run_framed(
         last: the process ends after this run, so it ignores signals once the result is written.
         clock: the time.
         reporter: receives the progress.
+        deadline_setting: what sets the deadline, for its hint. By default that of a backup.
 
     Raises ConfigurationError, before the run starts, if the folder for the result does not exist.
     Raises InternalError if the result cannot be written.
@@ -85,7 +87,8 @@ def run_framed(
         try:
             settings = load()
             cancellation.raise_if_cancelled()
-            cancellation.limit(settings.deadline_seconds)
+            if settings.deadline_seconds is not None:
+                cancellation.limit(settings.deadline_seconds, deadline_setting)
             outcome = run(settings, RunContext(clock, cancellation, reporter))
         except BaseException as error:
             if isinstance(error, KeyboardInterrupt | SystemExit):

@@ -8,6 +8,9 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 
+from msgspec.structs import replace
+
+from bao_backup.adapters.audit_trail import current_user
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import encode_result, failed
@@ -20,7 +23,8 @@ def failure_left_in(file: Path | None, started: datetime) -> Iterator[None]:
         yield
     except BaoBackupError as error:
         if file is not None:
-            leave_result(file, failed(error, started=started, finished=datetime.now(UTC)))
+            result = failed(error, started=started, finished=datetime.now(UTC))
+            leave_result(file, replace(result, by=current_user()))
         raise
 
 

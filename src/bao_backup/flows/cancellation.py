@@ -28,6 +28,7 @@ class Cancellation:
         self._clock = clock
         self._limit = seconds
         self._deadline = None if seconds is None else clock.monotonic() + seconds
+        self._setting = ""
         self._asked = False
         self._why = ""
         self._closers: list[Callable[[], None]] = []
@@ -39,9 +40,9 @@ class Cancellation:
             self._asked = True
         self.wake()
 
-    def limit(self, seconds: float) -> None:
-        """Set the deadline to so many seconds from now."""
-        self._limit = seconds
+    def limit(self, seconds: float, setting: str = "") -> None:
+        """Set the deadline to so many seconds from now. `setting` names its source, if no backup's."""
+        self._limit, self._setting = seconds, setting
         self._deadline = self._clock.monotonic() + seconds
 
     def wake(self) -> None:
@@ -70,7 +71,8 @@ class Cancellation:
         if self._asked:
             return InterruptedRunError("run", self._why)
         if self.remaining == 0.0:
-            return DeadlineError("run", f"its deadline of {self._limit:g} s passed")
+            hint = f"raise {self._setting}, or find out what is slow" if self._setting else None
+            return DeadlineError("run", f"its deadline of {self._limit:g} s passed", hint=hint)
         return None
 
     def raise_if_cancelled(self) -> None:

@@ -16,6 +16,7 @@ import pytest
 from msgspec import inspect
 from tests.core.documents.samples import document, restore_document
 from tests.data.releases import format_1, format_2
+from tests.upgrades.releases import RELEASES, having, lost
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import parse_cluster
@@ -115,6 +116,19 @@ def test_this_executor_refuses_what_an_older_manager_wrote(
         f"_CONFIG has settings of format {number}, and this release reads format {FORMAT}" in raised.value.why
     )
     assert "same release" in raised.value.hint
+
+
+@pytest.mark.parametrize("commit", having("settings.json"))
+def test_settings_of_an_earlier_commit_are_read_whole_or_refused(commit):
+    """Refused only if their format is another: an executor never guesses."""
+    for command, variables in json.loads((RELEASES / commit / "settings.json").read_text()).items():
+        read = (of_backup if command == "backup" else of_restore).from_environment
+        written = json.loads(variables[VARIABLES[command]])
+        if written.get("format", 1) == FORMAT:
+            assert lost(written, json.loads(encode_settings(read(variables)))) == []
+        else:
+            with pytest.raises(ConfigurationError, match=f"this release reads format {FORMAT}"):
+                read(variables)
 
 
 class Newer(RunSettings, frozen=True, kw_only=True):

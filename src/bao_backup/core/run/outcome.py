@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
+from bao_backup.core.schedule.expiry import Expiry
 from bao_backup.core.values import Moment, Value
 
 
@@ -57,6 +58,7 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     raft_index: int = 0
     raft_term: int = 0
     server_version: str = ""
+    cluster_id: str = ""
     verification: VerifyLevel | None = None
     retention: RetentionOutcome | None = None
     #: Whether the keys that last opened a backup of this cluster open this one. None: unknown.
@@ -64,8 +66,12 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The newest backup that holds far less than the one before it, until somebody accepts that.
     shrunk: str = ""
     warnings: tuple[str, ...] = ()
+    #: When the credentials of a backup or a check end, the earliest first.
+    expiries: tuple[Expiry, ...] = ()
     #: For a restore: the key of the safety backup.
     safety_key: str = ""
+    #: For a drill: the measured recovery time.
+    recovery_seconds: float = 0.0
     #: Who ran it: "system:serviceaccount:vault:prod-backup-serviceaccount", or "alice@host".
     by: str = ""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -12,9 +12,11 @@ from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, printable
-from bao_backup.core.restore.proposal import CompletedRestore
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
+
+if TYPE_CHECKING:  # only restores load it
+    from bao_backup.core.restore.proposal import CompletedRestore
 
 T = TypeVar("T")
 #: Kubernetes keeps 4,096 bytes of a termination message. This limit leaves a reserve.
@@ -64,6 +66,7 @@ def succeeded(
         raft_index=receipt.snapshot.index,
         raft_term=receipt.snapshot.term,
         server_version=receipt.cluster.server_version,
+        cluster_id=receipt.cluster.id,
         verification=receipt.verification.level,
         retention=retention,
         keys=keys,
@@ -186,9 +189,11 @@ def _shortened(result: Result, room: _Room) -> Result:
         shrunk=_cut(result.shrunk, room.line),
         sha256=_cut(result.sha256, _LONGEST_NAME),
         server_version=_cut(result.server_version, _LONGEST_NAME),
+        cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _LONGEST_NAME else "",
         by=_cut(result.by, _LONGEST_NAME),
         retention=retention,
         keys=_short_proof(result.keys, room),
+        expiries=result.expiries if room.lines else result.expiries[:1],
         warnings=(*warnings, f"and {missing} more") if missing else warnings,
     )
 

@@ -19,7 +19,7 @@ SCRUB_SECONDS = 6 * 3600
 #: How long one prune may take. What it does not delete is left to the next one.
 PRUNE_SECONDS = 3600
 #: A task ends itself so many seconds before its process is killed.
-_MARGIN = 60
+MARGIN = 60
 
 
 class TaskCommand(NamedTuple):
@@ -37,19 +37,19 @@ def command_of(task: Task, backup: BackupSpec) -> TaskCommand:
         case Task.SCRUB:
             scrub = backup.scrub or ScrubSpec(schedule="@daily")
             budget = ("--every-days", str(scrub.every_days), "--max-bytes", str(scrub.max_bytes_per_run))
-            timeout = ("--timeout", f"{SCRUB_SECONDS - _MARGIN}s")
+            timeout = ("--timeout", f"{SCRUB_SECONDS - MARGIN}s")
             return TaskCommand(("scrub", *budget, *timeout), SCRUB_SECONDS)
         case Task.DRILL:
             drills = backup.drills or RestoreTestSpec()
             timeout = ("--timeout", f"{drills.deadline_seconds}s")
-            return TaskCommand(("drill", drills.select.lower(), *timeout), drills.deadline_seconds + _MARGIN)
+            return TaskCommand(("drill", drills.select.lower(), *timeout), drills.deadline_seconds + MARGIN)
         case Task.PRUNE:
             return TaskCommand(("prune",), PRUNE_SECONDS)
         case Task.COPY:
             # The largest backup may take as long to copy as it took to make.
             seconds = backup.active_deadline_seconds
             newest = ("--since", backup.copy.max_age) if backup.copy and backup.copy.max_age else ()
-            return TaskCommand(("copy", "--timeout", f"{seconds}s", *newest), seconds + _MARGIN)
+            return TaskCommand(("copy", "--timeout", f"{seconds}s", *newest), seconds + MARGIN)
 
 
 def document_for(task: Task | None, document: OpenBaoCluster) -> OpenBaoCluster:

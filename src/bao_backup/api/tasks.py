@@ -1,0 +1,101 @@
+"""Runs scrub, copy and prune for the API: it checks what the command line's options check, and raises."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from zoneinfo import available_timezones
+
+from msgspec.structs import asdict
+
+from bao_backup.api.operation import OnProgress, operation
+from bao_backup.core.catalog.retention import Plan
+from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.catalog.scrub import ScrubPolicy
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.base import error_type_of
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.outcome import RetentionOutcome
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.tasks.copy import CopyOrder
+from bao_backup.executor.tasks.prune import PruneOrder
+from bao_backup.executor.tasks.scrub import ScrubOrder
+from bao_backup.executor.tasks.table import COPY, PRUNE, SCRUB
+from bao_backup.flows.catalog.scrub import ScrubOutcome
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+
+
+def scrub(selected: SelectedBackups, policy: ScrubPolicy, progress: OnProgress | None) -> ScrubOutcome:
+    """Scrub. If a backup failed, raise its error after the others were read."""
+    if not 1 <= policy.every_days <= 3650 or policy.max_bytes < 0:
+        raise ConfigurationError("scrub", "expected every_days from 1 to 3650, and max_bytes of 0 or more")
+    with operation(progress) as context:
+        outcome = SCRUB.run(ScrubOrder(selected, policy), context)
+    _raise_first_failure("scrub", (*outcome.backups, *outcome.damaged))
+    return outcome
+
+
+def copy(
+    selected: SelectedBackups, into: SelectedBackups, since: datetime | None, progress: OnProgress | None
+) -> tuple[VerifiedBackup, ...]:
+    """Copy. If a backup failed, raise its error after the others were copied."""
+    doing = f"copy to {into.target.location}"
+    if into.prefix != selected.prefix:
+        why = f"a copy keeps its key, which begins with {selected.prefix}/"
+        raise ConfigurationError(doing, why, hint="open the second catalogue with this prefix and cluster")
+    if since is not None and since.tzinfo is None:
+        raise ConfigurationError(doing, "`since` has no time zone")
+    order = CopyOrder(selected, into.target, Selection(since=since))
+    with operation(progress) as context:
+        done = COPY.run(order, context)
+        for warning in done.warnings:
+            context.reporter.report(f"warning: {warning}")
+        if done.error is not None:
+            raise done.error
+    _raise_first_failure(doing, done.verdicts)
+    return tuple(done.verdicts)
+
+
+def plan_prune(selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str) -> Plan:
+    """The plan of a prune."""
+    with operation(None) as context:
+        return PRUNE.plan(_prune_order(selected, policy, cluster_id), context).plan
+
+
+def prune(
+    selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str, progress: OnProgress | None
+) -> RetentionOutcome:
+    """Prune. If a deletion was refused, raise its error after the others were made."""
+    with operation(progress) as context:
+        done = PRUNE.run(_prune_order(selected, policy, cluster_id), context)
+        if done.error is not None:
+            raise done.error
+    return done.outcome
+
+
+def _prune_order(selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str) -> PruneOrder:
+    for rules in filter(None, (policy, policy.pre_upgrade)):
+        if wrong := _wrong_rules(rules):
+            hint = "give counts of 0 or more, durations of more than 0, and a time zone such as Europe/Berlin"
+            raise ConfigurationError("read the retention policy", f"wrong: {', '.join(wrong)}", hint=hint)
+    return PruneOrder(selected, policy, cluster_id)
+
+
+def _wrong_rules(rules: ClassPolicy) -> list[str]:
+    wrong = [name for name, value in asdict(rules).items() if isinstance(value, int) and value < 0]
+    if rules.max_age is not None and not (
+        isinstance(rules.max_age, timedelta) and rules.max_age > timedelta()
+    ):
+        wrong.append("max_age")
+    if rules.time_zone != "UTC" and rules.time_zone not in available_timezones():
+        wrong.append("time_zone")
+    return wrong
+
+
+def _raise_first_failure(doing: str, verdicts: Iterable[VerifiedBackup]) -> None:
+    failed = [each for each in verdicts if each.verdict is VerifyVerdict.FAILED]
+    if failed:
+        why = f"{count_in_words(len(failed), 'backup')} failed, the first: {failed[0].message}"
+        details = "\n".join(f"{each.key}: {each.message}" for each in failed)
+        raise error_type_of(failed[0].reason)(doing, why, hint="", details=details)

@@ -1,0 +1,142 @@
+"""The task `check`: tests a configuration before the first scheduled backup."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import datetime
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.check.report import CheckReport
+from bao_backup.core.check.report import result_of as result_of_report
+from bao_backup.core.check.storage import StoreExpectations
+from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.restore.settings import BackupLocation
+from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.result import failed
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.flows.check.run import CheckFlow, CheckOrder
+from bao_backup.flows.run_context import RunContext
+from bao_backup.wiring import (
+    connect,
+    expiries_of_location,
+    expiry_of_signing_key,
+    login_of_location,
+    run_keys_of,
+    store_of_location,
+)
+
+#: Shorter timeouts than those of a run, in seconds: a check must report problems soon.
+REQUEST_TIMEOUT = 20
+RETRY_TIMEOUT = 5
+
+
+class PreparedCheck(NamedTuple):
+    """A check that is ready to start: one cluster's folder in a store, and its server."""
+
+    order: CheckOrder
+    location: BackupLocation
+    #: None: no server is named, so only the store is checked.
+    bao: ServerAccess | None
+    #: The second target. None: there is none, or its credentials are not here.
+    copies: BackupLocation | None = None
+
+    def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
+        """The flow of the check. Nothing is sent yet.
+
+        `environment` holds the store's credentials if the location names no folder. None: this process's.
+        """
+        bao, probed = self.bao, _for_probes(self.location)
+        copies = None if self.copies is None else _for_probes(self.copies)
+        of_store = expiries_of_location(probed.target, probed.credentials, environment)
+        return CheckFlow(
+            replace(self.order, expiries=self.order.expiries + of_store),
+            connect=None if bao is None else lambda: connect(bao),
+            open_store=lambda: store_of_location(probed, environment),
+            context=context,
+            open_copies=None if copies is None else lambda: store_of_location(copies, environment),
+        )
+
+
+def prepare_check(
+    namespace: str,
+    name: str,
+    location: BackupLocation,
+    bao: ServerAccess | None,
+    *,
+    run: RunSettings | None = None,
+    leader_wait: float = 0.0,
+) -> PreparedCheck:
+    """Prepare a check of a cluster. `run` has the settings of its runs, where a document describes them.
+
+    Raises ConfigurationError if the backups of these runs would not count.
+    """
+    expiries = () if run is None else expiry_of_signing_key(run, run_keys_of(run, SystemClock().now())[0])
+    target = location.target
+    sse = target.s3.sse if target.s3 else None
+    order = CheckOrder(
+        namespace=namespace,
+        name=name,
+        expected=StoreExpectations(
+            prefix=location.prefix,
+            retention=run.retention if run else None,
+            lock_days=target.lock_days,
+            locked_by_default=bool(target.s3 and target.s3.object_lock),
+            encryption=" with the key ".join(part for part in (sse, target.kms_key) if part),
+            deadline_seconds=run.deadline_seconds if run else 0,
+            earlier=run.earlier if run else "",
+        ),
+        number=secrets.randbits(32),
+        leader_wait=leader_wait,
+        method=bao.auth.method if bao is not None else None,
+        expiries=expiries,
+    )
+    return PreparedCheck(order, location, bao, run.copies if run else None)
+
+
+class Checked(NamedTuple):
+    """The lines of a check. After a signal or its deadline: those until then, and the error."""
+
+    report: CheckReport
+    error: InterruptedRunError | None = None
+
+
+def plan(order: PreparedCheck, context: RunContext) -> CheckFlow:
+    """Report who logs in to the store, and return the flow."""
+    with suppress(BaoBackupError):  # the check reports it
+        if login := login_of_location(order.location):
+            context.reporter.report(f"store login: {login}")
+    return order.flow(context)
+
+
+def execute(_order: PreparedCheck, flow: CheckFlow, _context: RunContext) -> Checked:
+    """Run the check."""
+    try:
+        return Checked(flow.run())
+    except InterruptedRunError as error:
+        return Checked(flow.report, error)
+
+
+def result_of(done: Checked, started: datetime, finished: datetime) -> Result:
+    """The result for a manager."""
+    if done.error is not None:
+        return failed(done.error, started=started, finished=finished)
+    return result_of_report(done.report, started=started, finished=finished)
+
+
+def _for_probes(location: BackupLocation) -> BackupLocation:
+    """The place with short timeouts and without an object lock, so that probes can be deleted."""
+    target = location.target
+    probed = replace(
+        target,
+        object_lock=None,
+        request_timeout_seconds=min(target.request_timeout_seconds, REQUEST_TIMEOUT),
+        max_retries=min(target.max_retries, 1),
+        retry_timeout_seconds=min(target.retry_timeout_seconds, RETRY_TIMEOUT),
+    )
+    return replace(location, target=probed)

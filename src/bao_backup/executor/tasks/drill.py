@@ -1,0 +1,123 @@
+"""The task `drill`: restores a backup into an isolated server, and records the verdict."""
+
+from __future__ import annotations
+
+import secrets
+import tempfile
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
+from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.drill.result import DrillResult
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.drill import DrillFailedError
+from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.executor.keys.source import KeySource
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.statements import attest_beside
+from bao_backup.flows.catalog.damage import record_damage
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.drill.copy import DrillKeys, temporary_files
+from bao_backup.flows.drill.run import Drill
+from bao_backup.flows.run_context import RunContext
+from bao_backup.terminal.progress import LogReporter
+from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.wiring import open_drill_server
+
+
+@dataclass(frozen=True)
+class DrillOrder:
+    """Which backup to drill, and with what."""
+
+    #: Opens the backup or the file.
+    source: Callable[[RunContext], SnapshotSource]
+    #: Where the verdict is recorded. None for a file.
+    selected: SelectedBackups | None = None
+    #: None: `bao` or `vault` on the PATH.
+    server_binary: Path | None = None
+    #: None: the server stays sealed.
+    keys: KeySource | None = None
+    canaries: tuple[Canary, ...] = ()
+    #: Hides its progress while people are asked for keys.
+    terminal: ScopedReporter = field(default_factory=LogReporter)
+
+
+def plan(order: DrillOrder, context: RunContext) -> SnapshotSource:
+    """Find the backup. Raises ConfigurationError for canaries without keys."""
+    if order.canaries and order.keys is None:
+        hint = "give --unseal-keys, or the option of the backup's seal"
+        raise ConfigurationError("read the canaries", "without keys the server stays sealed", hint=hint)
+    return order.source(context)
+
+
+def execute(order: DrillOrder, source: SnapshotSource, _context: RunContext) -> DrillResult:
+    """Do the drill. Only a pass and a DrillFailedError are verdicts, and only these are recorded."""
+    stack = ExitStack()
+    with temporary_files():
+        scratch = stack.enter_context(tempfile.TemporaryFile(prefix="bao-backup-drill-"))  # noqa: SIM115
+    drill = Drill(source, partial(open_drill_server, order.server_binary), scratch)
+    try:
+        done = _carry_out(order, source, drill)
+    except DrillFailedError as error:
+        for warning in _attest(order, source, drill, error):
+            source.context.reporter.report(f"warning: {warning}")
+        raise record_damage(source, error) from error
+    finally:
+        with suppress(OSError):  # on a full disk, closing repeats the error of the last write
+            stack.close()
+    warnings = (*done.warnings, *_attest(order, source, drill, done), *drill.clear_damage())
+    return replace(done, warnings=warnings)
+
+
+def result_of(done: DrillResult, started: datetime, finished: datetime) -> Result:
+    """The result for a manager."""
+    server = f"{done.product} {done.server_version}"
+    return Result(
+        outcome=Outcome.SUCCEEDED,
+        reason="RestoreProven",
+        message=f"{done.key}: {done.level} on {server} in {done.recovery_seconds:.0f} s",
+        exit_code=0,
+        key=done.key,
+        size=done.size,
+        sha256=done.sha256,
+        started=started,
+        finished=finished,
+        server_version=done.server_version,
+        recovery_seconds=done.recovery_seconds,
+        warnings=(*done.warnings, *(f"not checked: {each}" for each in done.not_checked)),
+    )
+
+
+def _carry_out(order: DrillOrder, source: SnapshotSource, drill: Drill) -> DrillResult:
+    if order.keys is None:
+        return drill.without_keys()
+    warnings: list[str] = []
+    (unsealed,) = order.keys.unseal_all(
+        [source], source.context.cancellation, order.terminal, warnings.append
+    )
+    done = drill.with_keys(DrillKeys(unsealed, new_seal), order.canaries)
+    return replace(done, warnings=(*warnings, *done.warnings))
+
+
+def new_seal() -> ShamirSeal:
+    """A seal with one new key."""
+    one = ShareScheme(shares=1, threshold=1)
+    return ShamirSeal(one, secrets.token_bytes(one.random_size), load_aes_gcm())
+
+
+def _attest(
+    order: DrillOrder, source: SnapshotSource, drill: Drill, outcome: DrillResult | DrillFailedError
+) -> list[str]:
+    if order.selected is None or drill.contents is None:
+        return []
+    key, statement = source.stored.key, drill.statement(outcome)
+    return attest_beside(order.selected, key, AttestationKind.DRILLED, drill.contents.sha256, statement)

@@ -1,0 +1,162 @@
+"""Runs any task as a process: with a deadline, and with a result after a signal at any moment."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Generic, NamedTuple, Self, TypeVar
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.errors.base import BaoBackupError, DeadlineError
+from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.result import failed
+from bao_backup.executor.backup import hold_own_claim
+from bao_backup.executor.frame import run_framed
+from bao_backup.executor.result_file import failure_left_in
+from bao_backup.flows.cancellation import LONGEST_NAP, Cancellation
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Reporter
+from bao_backup.wiring import stopped_by_signals
+
+Order = TypeVar("Order")
+Plan = TypeVar("Plan")
+Done = TypeVar("Done")
+T = TypeVar("T")
+
+#: Seconds that a cancelled task has to clean up: more than the abort of an upload, less than `serve` waits.
+GRACE = 15.0
+
+
+@dataclass(frozen=True)
+class TaskKind(Generic[Order, Plan, Done]):
+    """One row of the table of tasks."""
+
+    #: The action, for error messages.
+    doing: str
+    #: Decides what to do. It changes nothing, so a signal abandons it at once.
+    plan: Callable[[Order, RunContext], Plan]
+    execute: Callable[[Order, Plan, RunContext], Done]
+    #: The result for a manager, with the times of the start and the end.
+    result_of: Callable[[Done, datetime, datetime], Result]
+    #: Seconds after a signal or the deadline until `execute` is abandoned.
+    grace: float = GRACE
+
+    def run(self, order: Order, context: RunContext) -> Done:
+        """Plan and execute the task in this thread. Signals are the caller's."""
+        return self.execute(order, self.plan(order, context), context)
+
+
+class _Limit(NamedTuple):
+    deadline_seconds: float | None
+
+
+@dataclass(frozen=True)
+class _Ended(Generic[Done]):
+    result: Result
+    done: Done | BaoBackupError
+
+    def _replace(self, *, result: Result | None = None) -> Self:
+        return replace(self, result=result or self.result)
+
+
+def run_task(
+    kind: TaskKind[Order, Plan, Done],
+    load: Callable[[], Order],
+    *,
+    seconds: Callable[[], float | None],
+    result_file: Path | None,
+    reporter: Reporter,
+    on_plan: Callable[[Plan], None] | None = None,
+) -> tuple[Done, Result]:
+    """Run the task as the last work of this process, and write its result.
+
+    Args:
+        kind: the task.
+        load: reads the order, and changes nothing. Its errors are failures of the run.
+        seconds: reads the time limit; None: no limit. Its errors are failures of the run, too.
+        result_file: where to write the result; None: nowhere.
+        reporter: receives the progress.
+        on_plan: receives the plan before it is executed.
+
+    Raises the error that ended the task without an outcome, after its result is written.
+    """
+    hold_own_claim()
+    clock = SystemClock()
+    started = clock.now()
+
+    def run(_limit: _Limit, context: RunContext) -> _Ended[Done]:
+        order, plan = _plan(kind, load, context)
+        if on_plan is not None:
+            on_plan(plan)
+        done = _wait_for(lambda: kind.execute(order, plan, context), context.cancellation, kind.grace)
+        return _Ended(kind.result_of(done, started, clock.now()), done)
+
+    def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _Ended[Done]:
+        return _Ended(failed(error, started=began, finished=finished), error)
+
+    ended = run_framed(
+        lambda: _Limit(seconds()),
+        run,
+        fail,
+        doing=kind.doing,
+        result_file=result_file,
+        last=True,
+        clock=clock,
+        reporter=reporter,
+        deadline_setting="--timeout (for a scheduled drill, its deadlineSeconds)",
+    )
+    if isinstance(ended.done, BaoBackupError):
+        raise ended.done
+    return ended.done, ended.result
+
+
+def plan_task(
+    kind: TaskKind[Order, Plan, Done], load: Callable[[], Order], result_file: Path | None, reporter: Reporter
+) -> Plan:
+    """The plan of a dry run. Only a failure leaves a result: nobody must take the task for done."""
+    clock = SystemClock()
+    with stopped_by_signals() as stop, failure_left_in(result_file, clock.now()):
+        return _plan(kind, load, RunContext(clock, stop, reporter))[1]
+
+
+def _plan(
+    kind: TaskKind[Order, Plan, Done], load: Callable[[], Order], context: RunContext
+) -> tuple[Order, Plan]:
+    def work() -> tuple[Order, Plan]:
+        order = load()
+        return order, kind.plan(order, context)
+
+    return _wait_for(work, context.cancellation, GRACE, reads_only=True)
+
+
+def _wait_for(work: Callable[[], T], stop: Cancellation, grace: float, *, reads_only: bool = False) -> T:
+    """Do the work in a thread, since no signal handler runs while a store's library waits for an answer.
+
+    Raises the error of `stop` if the work outlasts it by `grace` seconds. Work that only reads gets no grace
+    after a signal.
+    """
+    returned: list[T] = []
+    raised: list[BaseException] = []
+
+    def keep() -> None:
+        try:
+            returned.append(work())
+        except BaseException as error:  # noqa: BLE001 - the waiting thread raises it
+            raised.append(error)
+
+    thread = threading.Thread(target=keep, name="task", daemon=True)
+    thread.start()
+    give_up_at = None
+    while thread.is_alive():
+        if (error := stop.error()) is not None:
+            give_up_at = give_up_at or time.monotonic() + grace
+            if time.monotonic() >= give_up_at or (reads_only and not isinstance(error, DeadlineError)):
+                raise error
+        thread.join(LONGEST_NAP)
+    if raised:
+        raise raised[0]
+    return returned[0]

@@ -1,0 +1,116 @@
+"""The task `prune`: applies the retention policy now."""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import dataclass
+from datetime import datetime
+
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.retention import Plan, depends_on_time
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
+from bao_backup.core.run.result import failed
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.flows.backup.prune import carry_out
+from bao_backup.flows.backup.retention import JustifiedPlan, check_store_clock, justified_plan
+from bao_backup.flows.run_context import RunContext
+
+
+@dataclass(frozen=True)
+class PruneOrder:
+    """Which backups to prune, and by which rules."""
+
+    selected: SelectedBackups
+    #: None: the policy of the cluster's document.
+    rules: RetentionPolicy | None = None
+    #: Whose backups to prune, if clusters share the folder. Empty: the newest backup's cluster.
+    cluster_id: str = ""
+
+    @property
+    def policy(self) -> RetentionPolicy:
+        """The policy to apply. Raises ConfigurationError if there is none."""
+        policy = self.rules or self.selected.retention
+        if policy is None:
+            raise ConfigurationError(
+                f"prune {self.selected.namespace}/{self.selected.name}",
+                "the cluster has no retention policy, so all backups are kept",
+                hint="set spec.backup.retention, or give rules such as --keep-daily 7",
+            )
+        return policy
+
+
+@dataclass(frozen=True)
+class Pruned:
+    """What a prune planned, and what it deleted."""
+
+    plan: Plan
+    outcome: RetentionOutcome
+    #: Why some backups were not deleted.
+    error: BaoBackupError | None
+
+    @property
+    def summary(self) -> str:
+        """The counts, for people."""
+        return f"{self.outcome.kept} kept, {self.outcome.dropped_count} dropped"
+
+
+def plan(order: PruneOrder, context: RunContext) -> JustifiedPlan:
+    """Decide about each backup, and read the receipts that justify the deletions."""
+    selected, policy = order.selected, order.policy
+    return justified_plan(
+        selected.store,
+        selected.backups(),
+        policy,
+        context.clock.now(),
+        cluster_id=order.cluster_id,
+        trusted=selected.trusted,
+        stop=context.cancellation,
+    )
+
+
+def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) -> Pruned:
+    """Delete what the plan drops, unless the store's clock and this machine's disagree."""
+    store, prefix, planned = order.selected.store, order.selected.prefix, justified.plan
+    if planned.dropped:
+        required = depends_on_time(planned, order.policy)
+        check_store_clock(store, prefix, context.clock, secrets.randbits(32), required=required)
+    errors: list[BaoBackupError] = []
+    outcome = carry_out(
+        store,
+        planned,
+        context.cancellation,
+        on_failure=errors.append,
+        on_locked=lambda error: context.reporter.report(error.message),
+        unread=justified.unread,
+        receipts=justified.receipts,
+    )
+    if not errors:
+        return Pruned(planned, outcome, None)
+    first = errors[0]
+    error = type(first)(
+        f"prune {store.location}/{prefix}",
+        f"{len(errors)} not deleted, the first: {outcome.failed[0]}",
+        hint=f"{first.hint}; the next run tries again",
+        details=first.details,
+    )
+    error.__cause__ = first
+    return Pruned(planned, outcome, error)
+
+
+def result_of(done: Pruned, started: datetime, finished: datetime) -> Result:
+    """The result for a manager. That of a failure names what was deleted, too."""
+    if done.error is not None:
+        return replace(failed(done.error, started=started, finished=finished), retention=done.outcome)
+    return Result(
+        outcome=Outcome.SUCCEEDED,
+        reason="RetentionApplied",
+        message=done.summary,
+        exit_code=0,
+        started=started,
+        finished=finished,
+        retention=done.outcome,
+    )

@@ -1,0 +1,71 @@
+"""The task `scrub`: reads stored backups again in turn, within a budget."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from bao_backup.core.catalog.scrub import ScrubPlan, ScrubPolicy, plan_scrub
+from bao_backup.core.run.outcome import Result
+from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.tasks.verdicts import result_of_verdicts
+from bao_backup.flows.catalog.scrub import ScrubOutcome, scrub, trusted_readings
+from bao_backup.flows.catalog.verify import VerifyFlow, VerifyVerdict
+from bao_backup.flows.run_context import RunContext
+
+
+@dataclass(frozen=True)
+class ScrubOrder:
+    """Which backups to scrub, how often, and how much at once."""
+
+    selected: SelectedBackups
+    policy: ScrubPolicy
+
+
+def plan(order: ScrubOrder, context: RunContext) -> ScrubPlan:
+    """Choose the backups that were unread for the longest time."""
+    selected, now = order.selected, context.clock.now()
+    backups = selected.backups()
+    known = trusted_readings(selected.store, backups, selected.trusted, now)
+    return plan_scrub(backups, order.policy, now, known)
+
+
+def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> ScrubOutcome:
+    """Read the chosen backups, as far as the deadline allows."""
+    selected = order.selected
+    flow = VerifyFlow(
+        selected.namespace,
+        selected.name,
+        selected.store,
+        context,
+        selected.signing_key,
+        selected.target.target,
+    )
+    return scrub(flow, planned)
+
+
+def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
+    """The result for a manager: the first backup that failed, or how much was read."""
+    warnings = []
+    if outcome.overdue:
+        late = count_in_words(outcome.overdue, "backup")
+        warnings.append(f"{late} not read in time: raise maxBytesPerRun, or scrub more often")
+    return result_of_verdicts(
+        (*outcome.backups, *outcome.damaged),
+        reason="BackupsVerified",
+        message=summary_of(outcome),
+        started=started,
+        finished=finished,
+        warnings=warnings,
+    )
+
+
+def summary_of(outcome: ScrubOutcome) -> str:
+    """The counts, for people."""
+    read = count_in_words(len(outcome.backups), "backup")
+    size = size_in_words(sum(each.size for each in outcome.backups))
+    whole = sum(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)
+    later = f"{outcome.postponed} deferred, {outcome.overdue} of them overdue"
+    archived = f"; {len(outcome.archived)} archived, and not checked" if outcome.archived else ""
+    return f"{read} read ({size}), {whole} intact; {later}{archived}"

@@ -1,0 +1,49 @@
+"""The verdicts on the backups that a task read, and the result that they make."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+
+
+def collect_verdicts(
+    verdicts: Iterable[VerifiedBackup],
+) -> tuple[list[VerifiedBackup], InterruptedRunError | None]:
+    """All verdicts. After a signal, those until then, and the error."""
+    verified: list[VerifiedBackup] = []
+    try:
+        verified.extend(verdicts)
+    except InterruptedRunError as error:
+        return verified, error
+    return verified, None
+
+
+def result_of_verdicts(
+    verified: Sequence[VerifiedBackup],
+    *,
+    reason: str,
+    message: str,
+    started: datetime,
+    finished: datetime,
+    warnings: Sequence[str] = (),
+) -> Result:
+    """The result for a manager: the first backup that failed, or else this reason and message."""
+    bad = [each for each in verified if each.verdict is VerifyVerdict.FAILED]
+    first = bad[0] if bad else None
+    others = f"; {len(bad) - 1} more failed" if len(bad) > 1 else ""
+    own = [f"{each.key}: {each.message}" for each in verified if each.message and each != first]
+    return Result(
+        outcome=Outcome.FAILED if first else Outcome.SUCCEEDED,
+        reason=first.reason if first else reason,
+        message=f"{first.key}: {first.message}{others}" if first else message,
+        exit_code=first.exit_code if first else 0,
+        key=first.key if first else "",
+        size=sum(each.size for each in verified),
+        started=started,
+        finished=finished,
+        warnings=(*own, *warnings),
+    )

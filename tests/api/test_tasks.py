@@ -1,0 +1,90 @@
+"""Scrub, copy, prune and drill in the API: they do what the commands do, and a failure raises."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+from tests.cli.world import World
+
+from bao_backup.api import BaoBackupError, Keys, RetentionPolicy, open_catalogue
+
+
+@pytest.fixture
+def world(tmp_path):
+    """Three backups."""
+    world = World(tmp_path)
+    world.keys = [world.add(day) for day in range(3)]
+    (tmp_path / "second").mkdir()
+    return world
+
+
+def catalogue_in(folder, cluster="default/prod"):
+    """The catalogue of a folder."""
+    return open_catalogue(folder.as_uri(), cluster)
+
+
+def test_copy_scrub_and_prune(world, capfd):
+    """Nothing is printed, and a plan deletes nothing."""
+    first, second = catalogue_in(world.target), catalogue_in(world.folder / "second")
+    assert {each.key for each in first.copy(second)} == set(world.keys)
+    assert first.copy(second) == ()
+    assert len(second.scrub(every_days=1).backups) == 3
+    assert len(first.plan_prune(RetentionPolicy(max_count=1)).dropped) == 2
+    assert first.prune(RetentionPolicy(max_count=1)).dropped == tuple(world.keys[:2])
+    assert (len(first.backups()), len(second.backups())) == (1, 3)
+    assert capfd.readouterr() == ("", "")
+
+
+@pytest.mark.parametrize("task", ["scrub", "copy"])
+def test_a_damaged_backup_raises_after_the_others_are_done(world, task):
+    """With the exit code of the command."""
+    first, second = catalogue_in(world.target), catalogue_in(world.folder / "second")
+    damaged = world.target / world.keys[1]
+    body = bytearray(damaged.read_bytes())
+    body[len(body) // 2] ^= 1
+    damaged.write_bytes(body)
+    with pytest.raises(BaoBackupError, match="1 backup failed") as caught:
+        first.scrub(every_days=1) if task == "scrub" else first.copy(second)
+    assert (caught.value.exit_code, caught.value.details.partition(": ")[0]) == (6, world.keys[1])
+    done = [each for each in first.backups() if each.verified] if task == "scrub" else second.backups()
+    assert len(done) == 2
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda first, _: first.prune(RetentionPolicy(max_age=timedelta(days=-1))),
+        lambda first, _: first.prune(RetentionPolicy(max_count=-1, keep_daily=1)),
+        lambda first, _: first.prune(RetentionPolicy(keep_daily=1, time_zone="Nowhere")),
+        lambda first, _: first.scrub(every_days=0),
+        lambda first, _: first.copy(first),
+        lambda first, folder: first.copy(catalogue_in(folder, "default/other")),
+    ],
+    ids=["age", "count", "zone", "days", "same target", "other cluster"],
+)
+def test_wrong_input_changes_nothing(world, call):
+    """It is a configuration error."""
+    before = world.files()
+    with pytest.raises(BaoBackupError) as caught:
+        call(catalogue_in(world.target), world.folder / "second")
+    assert (caught.value.exit_code, world.files()) == (1, before)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reason"),
+    [
+        ({"canaries": ["secret/a"]}, "InvalidConfiguration"),
+        ({"canaries": "secret/a"}, "InvalidConfiguration"),
+        ({"keys": Keys()}, "InvalidConfiguration"),
+        ({"server_binary": Path("/nowhere/bao")}, "DrillServerMissing"),
+    ],
+)
+def test_a_drill_that_cannot_start(world, capfd, arguments, reason):
+    """Nothing is printed, and nothing is written beside the backup. tests/servers has drills that run."""
+    before = set(world.target.rglob("*"))
+    with pytest.raises(BaoBackupError) as raised:
+        catalogue_in(world.target).drill(**arguments)
+    assert (raised.value.reason, raised.value.exit_code) == (reason, 1)
+    assert (set(world.target.rglob("*")), capfd.readouterr()) == (before, ("", ""))
