@@ -19,7 +19,7 @@ def test_retention_continues(command: Command, world: World) -> None:
     assert f"{new} lacks 37 records that {old} holds" in command("show", "latest").err
     plan = command("prune", "--max-count", "1", "--dry-run")
     assert "1 to keep" not in plan.err
-    assert "holds far less (bao-backup accept), then: not among the newest 1" in plan.out
+    assert "has shrunk (bao-backup accept), then: not among the newest 1" in plan.out
     assert command("accept", "latest").code == 0
     assert "lacks" not in command("show", "latest").err
     assert command("prune", "--max-count", "1").code == 0

@@ -136,7 +136,7 @@ def test_what_there_was_no_time_for(command: Command, world: World, second: Path
 @pytest.mark.parametrize(
     ("options", "why"),
     [
-        ((), "there is no second target"),
+        ((), "there is no secondary target"),
         (("--into-credentials", "keys"), "--into-credentials needs --into"),
     ],
 )
@@ -146,3 +146,13 @@ def test_without_a_second_target(command: Command, world: World, options: tuple[
     answer = command("copy", *options)
     assert answer.code == 1
     assert why in answer.complaint
+
+
+def test_copy_and_list_say_what_they_leave_out(command, world, second):
+    """A backup that is not good, and those that the options exclude."""
+    world.add(0)
+    world.add(1, proven=False)
+    world.add(5)
+    assert "left out: 1 backup not good" in command("copy", "--into", second.as_uri()).err
+    assert "the options leave out 2 backups" in command("list", "--since", "2026-11-04").err
+    assert "leave out" not in command("list").err

@@ -27,6 +27,7 @@ def test_two_stored_ones(command: Command, world: World) -> None:
     (row,) = (line.split() for line in answer.out.splitlines() if line.startswith("logical/"))
     assert row[1:3] == ["0", "gone"]
     assert "1 area changed" in answer.err
+    assert f"warning: {old} has another size than its receipt" in answer.err
     told = command("diff", old, new, "--output", "json").json
     (area,) = told["areas"]
     assert (area["entriesBefore"], area["entriesAfter"]) == (40, 0)
@@ -50,6 +51,14 @@ def test_the_same_data(command: Command, world: World) -> None:
 
 
 def test_one_without_a_receipt(command: Command, world: World) -> None:
-    """It must be verified first."""
-    world.add(0)
-    assert command("diff", world.add(1, proven=False), "latest").code == 5
+    """The backup itself is read."""
+    world.add(0, body=archive(5, 4))
+    told = command("diff", world.add(1, proven=False, body=archive(9, 1)), "latest", "-o", "json").json
+    assert (told["before"]["snapshot"]["index"], told["after"]["snapshot"]["index"]) == (9, 5)
+
+
+def test_it_names_the_backups_that_it_did_not_read(command, world):
+    """So "no difference" is not taken for a check of their bytes."""
+    proven, unproven = world.add(0), world.add(1, proven=False)
+    assert f"only the receipt of {proven.rpartition('/')[2]} is read" in command("diff", proven, unproven).err
+    assert "receipt" not in command("diff", str(GENUINE), str(GENUINE)).err

@@ -70,7 +70,7 @@ def test_a_file_that_is_there_stays(command: Command, world: World, place: Path)
     assert command("download", "latest", str(file), "--overwrite").code == 6
     assert file.read_text() == "mine"
     flip(world.target / key, -20)
-    assert command("download", "latest", str(file), "--overwrite").code == 0
+    assert command("download", key, str(file), "--overwrite").code == 0
     assert file.read_bytes() == (world.target / key).read_bytes()
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
 

@@ -62,13 +62,13 @@ def test_the_contents_as_json(command: Command, world: World) -> None:
 def test_a_file_that_is_no_whole_snapshot(
     command: Command, tmp_path: Path, name: str, body: bytes, code: int, why: str
 ) -> None:
-    """The error names the file, and warns against restoring it. Standard output is empty."""
+    """The error names the file, and warns unless its format is unknown. Standard output is empty."""
     (tmp_path / name).write_bytes(body)
     answer = command("inspect", name, config=None)
     assert (answer.code, answer.out) == (code, "")
     assert why in answer.complaint
-    assert f"inspect {name}: " in answer.complaint
-    assert answer.complaint.endswith("do not restore from it")
+    assert f" {name}: " in answer.complaint
+    assert ("do not restore from it" in answer.complaint) == (name != "text.snap")
 
 
 @pytest.mark.parametrize(("what", "why"), [("nowhere", "the file does not exist"), (".", "it is a folder")])

@@ -17,14 +17,15 @@ def oldest(world: World) -> str:
 
 
 def test_a_pinned_backup_stays(command: Command, world: World, oldest: str) -> None:
-    """It stays until it is unpinned, and then no file of the pin is left."""
+    """It stays until it is unpinned, and then only the trace of that is left."""
     assert command("pin", oldest, "--reason", "before the migration").out == f"{oldest}\npinned for ever\n"
     answer = command("prune")
     assert "pinned, then: not among the newest 1" in answer.out
     assert oldest in world.files()
     assert command("unpin", oldest).code == 0
     assert command("prune").code == 0
-    assert not {name for name in world.files() if name.startswith(oldest)}
+    (trace,) = (name for name in world.files() if name.startswith(oldest))
+    assert trace.startswith(f"{oldest}.unpinned-")
 
 
 def test_lists_show_the_pin(command: Command, oldest: str) -> None:

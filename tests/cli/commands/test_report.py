@@ -111,7 +111,9 @@ def test_a_page_that_needs_nothing_else(command: Command, world: World, since: s
     assert answer.code == 0
     page = Page(answer.out)
     assert page.tags.isdisjoint({"script", "img", "link", "a", "iframe"})
-    assert page.attributes <= {"lang", "charset", "http-equiv", "content", "name", "class"}
+    of_text = {"lang", "charset", "http-equiv", "content", "name", "class", "scope", "colspan", "data-name"}
+    of_drawings = {"role", "aria-label", "x", "y", "x1", "x2", "y1", "y2", "cx", "cy", "r", "width", "height"}
+    assert page.attributes <= of_text | of_drawings
     assert HOSTILE in page.texts
     assert "Backups of default/prod" in page.texts
     assert "1 check" in page.texts
@@ -129,3 +131,34 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
     answer = command("report", "--since", "2999-01-01")
     assert (answer.code, answer.out) == (1, "")
     assert "expected a time in the past" in answer.complaint
+
+
+@pytest.mark.parametrize(
+    ("objectives", "days", "verdict"),
+    [
+        ({}, 900, "1 of 1 objective missed"),  # by the schedule
+        ({"maxAge": "9000d", "maxDrillAge": "2h"}, 900, "All objectives are met now"),
+        ({"maxAge": "9000d", "maxDrillAge": "30m"}, 900, "1 of 2 objectives missed"),
+        ({"maxAge": "9000d", "maxVerifyAge": "8d"}, 9, "1 of 2 objectives missed"),
+        (
+            {"maxAge": "9000d", "maxVerifyAge": "8d"},
+            7,
+            "The report's time is too short to judge every objective",
+        ),
+    ],
+)
+@pytest.mark.usefixtures("since")
+def test_the_verdict_comes_first(command: Command, world: World, objectives, days: int, verdict: str) -> None:
+    """The document's objectives against the store, whose last drill is an hour old."""
+    world.configure(world.document(objectives=objectives))
+    texts = Page(command("report", "--since", f"{days}d", "--output", "html").out).texts
+    assert texts.index(verdict) < texts.index("Objectives") < texts.index("Timeline")
+
+
+def test_a_failed_check_spoils_the_verdict(command: Command, world: World, since: str) -> None:
+    """Although every objective is met."""
+    world.configure(world.document(objectives={"maxAge": "9000d"}))
+    add_drill(world, world.add(4), passed=False)
+    page = command("report", "--since", since, "--output", "html").out
+    assert 'class="verdict warning"' in page
+    assert "1 check failed." in page

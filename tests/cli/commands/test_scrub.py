@@ -47,7 +47,7 @@ def test_a_damaged_one_is_latest_no_more(command: Command, world: World, tmp_pat
     assert answer.code == 6
     result = json.loads(file.read_text())
     assert (result["outcome"], result["exitCode"], result["key"]) == ("Failed", 6, bad)
-    assert "1 whole" in answer.err
+    assert "1 intact" in answer.err
     latest = command("show", "latest", "--output", "json")
     assert latest.json["key"] == good
     assert f"{bad} is newer and was passed over: damaged" in latest.err

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.catalog.verify import collect_verdicts
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.verify import VerifyFlow
 from bao_backup.flows.run_context import RunContext
@@ -94,6 +95,16 @@ def test_none_to_verify(command: Command) -> None:
     answer = command("verify", "--unproven")
     assert answer.code == 0
     assert answer.err == "0 proven, 0 adopted, 0 failed\n"
+
+
+@pytest.mark.parametrize("selection", ["--class=pre-upgrade", "--since=2099-01-01", "--until=2001-01-01"])
+def test_a_selection_that_matches_nothing(command, world, selection):
+    """It is no failure where the cluster has backups, and still one where it has none."""
+    assert command("verify", "--all", selection).code == 5
+    world.add(0)
+    answer = command("verify", "--all", selection, "--output", "json")
+    assert (answer.code, answer.json) == (0, [])
+    assert "no backup matches the selection; the cluster has 1" in answer.err
 
 
 def test_a_signal_leaves_the_verdicts_until_then(world: World) -> None:

@@ -13,7 +13,7 @@ from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.retention import depends_on_time, plan_retention
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.schedule.duration import parse_go_duration
+from bao_backup.core.schedule.duration import parse_duration
 
 #: A Sunday in ISO week 47.
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
@@ -207,7 +207,7 @@ def read_policy(text: str) -> RetentionPolicy:
         name, _, value = word.partition("=")
         fields = upgrade if name.startswith("pre_upgrade.") else ordinary
         fields[name.removeprefix("pre_upgrade.")] = (
-            parse_go_duration(value) if name.endswith(("age", "for")) else int(value)
+            parse_duration(value) if name.endswith(("age", "for")) else int(value)
         )
     named = ClassPolicy(**upgrade) if upgrade else None  # type: ignore[arg-type] # the table's own words
     return RetentionPolicy(pre_upgrade=named, **ordinary)  # type: ignore[arg-type] # the same
@@ -217,7 +217,7 @@ def read_time(text: str) -> datetime:
     """An instant, or how long before now it was."""
     if text.startswith(("19", "20")) and "-" in text:
         return datetime.fromisoformat(text).replace(tzinfo=UTC)
-    return NOW - parse_go_duration(text)
+    return NOW - parse_duration(text)
 
 
 def read_backup(text: str, number: int) -> StoredBackup:

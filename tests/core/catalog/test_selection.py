@@ -31,6 +31,7 @@ NOW = datetime(2026, 11, 22, 12, tzinfo=UTC)
         ("2026-11-22T02:00:00.5+02:00", datetime(2026, 11, 22, 0, 0, 0, 500_000, tzinfo=UTC)),
         ("2026-11-22 02:00:00Z", datetime(2026, 11, 22, 2, tzinfo=UTC)),
         ("2026-11-21", datetime(2026, 11, 21, tzinfo=UTC)),
+        ("2026-11-22T02-03-04Z", datetime(2026, 11, 22, 2, 3, 4, tzinfo=UTC)),
         ("168h", NOW - timedelta(days=7)),
         ("3d", NOW - timedelta(days=3)),
         ("1w2d12h", NOW - timedelta(days=9, hours=12)),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 import pytest
+from tests.flows.limited_stores import MisreadStore
 from tests.flows.site import EARLIER, PREFIX, Site, snapshot
 
 from bao_backup.core.catalog.backups import StoredBackup
@@ -13,7 +14,7 @@ from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.flows.catalog.copy import CopyFlow, is_same_place, missing_copies, missing_statements
-from bao_backup.flows.catalog.pins import pin_backup
+from bao_backup.flows.catalog.holds.pins import pin_backup
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
 from bao_backup.ports import Store
 from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
@@ -107,7 +108,7 @@ def test_a_copy_that_was_read_as_damaged_counts_again(found: str) -> None:
     copy_missing(site, copies)
     if found == "damaged":
         copies.put(EARLIER, iter([snapshot(9)]))
-    misread = FaultyStore(copies, [Fault("get", StoredDiffersError("read", "a wrong byte"), key=EARLIER)])
+    misread = MisreadStore(copies, EARLIER, times=2)
     context = site.context
     list(VerifyFlow("default", "prod", misread, context).verify_all(backups_in(copies)))
     assert [each.damaged for each in backups_in(copies)] == [True]

@@ -31,7 +31,7 @@ def holding(entries: int) -> Inventory:
 def watched(site: Site, key: str = KEY, trusted: tuple[PublicKey, ...] = ()) -> tuple[AreaChange, ...]:
     """The loss that this backup's run finds."""
     receipt = decode_receipt(site.body(receipt_key(key)), key)
-    return mark_if_shrunk(site.store, receipt, site.catalogue(), 50, trusted=trusted)
+    return mark_if_shrunk(site.store, receipt, site.catalogue(), 50, trusted=trusted)[0]
 
 
 def dropped(site: Site) -> set[str]:

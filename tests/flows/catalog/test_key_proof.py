@@ -10,10 +10,9 @@ from tests.flows.backup.test_signatures import make_key
 from tests.flows.site import EARLIER, SLOT, Site
 
 from bao_backup.adapters.keys.ed25519 import read_public_key
-from bao_backup.core.barrier.proof import OpenedRecords
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.names import attestation_key
-from bao_backup.core.catalog.opened import OpenedBackup
+from bao_backup.core.catalog.opened import OpenedBackup, OpenedRecords
 from bao_backup.flows.catalog.attestations import attest
 from bao_backup.flows.catalog.key_proof import find_last_opening
 

@@ -10,11 +10,10 @@ from tests.flows.backup.test_signatures import LATER, SignedSite, make_key
 from tests.flows.catalog.test_attestations import drilled
 from tests.flows.site import EARLIER, KEY, PREFIX, SLOT, Site
 
-from bao_backup.core.barrier.proof import OpenedRecords
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.evidence import ReadBackup
 from bao_backup.core.catalog.names import attestation_key, receipt_key
-from bao_backup.core.catalog.opened import OpenedBackup
+from bao_backup.core.catalog.opened import OpenedBackup, OpenedRecords
 from bao_backup.core.catalog.receipt import decode_receipt
 from bao_backup.core.catalog.report import Report
 from bao_backup.flows.catalog.attestations import attest

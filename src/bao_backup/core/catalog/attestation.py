@@ -1,7 +1,8 @@
 """Attestations: statements about one backup by its digest, which other tools can verify.
 
 An attestation is an in-toto Statement v1 in a DSSE envelope v1, as JSON beside the backup. Its subject is the
-backup's key and SHA-256, its predicate is one of ours (`docs/formats.md`). It may be signed with Ed25519.
+backup's key and SHA-256, its predicate is one of ours (`docs/reference/formats.md`).
+It may be signed with Ed25519.
 
 Sources: https://github.com/in-toto/attestation/blob/main/spec/v1/statement.md,
 https://github.com/secure-systems-lab/dsse/blob/master/envelope.md and protocol.md.
@@ -39,6 +40,10 @@ class AttestationKind(StrEnum):
     DAMAGED = "damaged"
     #: It holds far less than the backup before it, and nobody has accepted that.
     SHRUNK = "shrunk"
+    #: A person deleted that mark.
+    ACCEPTED = "accepted"
+    #: A person deleted the backup's pins.
+    UNPINNED = "unpinned"
     #: The unseal keys opened every record.
     OPENED = "opened"
     #: The backup was restored into an isolated server.

@@ -68,6 +68,8 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     lost: bool = False
     #: It has a receipt, but `verify` or `scrub` found that its data is damaged.
     damaged: bool = False
+    #: It is in an archive tier, and must be thawed first. Only a listing with tiers tells.
+    archived: bool = False
     #: It holds far less than the backup before it. Until somebody accepts that, retention drops no older one.
     shrunk: bool = False
     #: The times at which every stored byte was read again and was right, the oldest first.
@@ -78,6 +80,8 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     pinned_until: datetime | None = None
     #: The keys of all statements about the backup, except the receipt.
     attestations: tuple[str, ...] = ()
+    #: The keys of objects beside it whose kind this version does not know. Retention keeps it then.
+    unknown: tuple[str, ...] = ()
 
     @property
     def misdated(self) -> bool:

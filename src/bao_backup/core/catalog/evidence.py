@@ -2,7 +2,7 @@
 
 Each has a `time`, which is also in the name of its object: a statement that somebody copies under another
 time does not count. `core.catalog.opened` has the predicate of `opened`.
-`docs/formats.md` documents the fields.
+`docs/reference/formats.md` documents the fields.
 """
 
 from __future__ import annotations
@@ -45,10 +45,10 @@ class ReadBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 class DamagedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     """`damaged`: the stored bytes are not one whole snapshot, or not what the receipt says."""
 
-    #: When the store wrote the object that was read: the statement is not about a later object.
+    #: When the store wrote the object that was read. It counts for a later one, until that is verified.
     time: Moment
     found: Moment
-    #: As in `docs/errors.md`.
+    #: As in `docs/reference/errors.md`.
     reason: str
     message: str
     tool: str
@@ -75,7 +75,17 @@ class DrilledBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: From the empty folder to the last step: the measured recovery time.
     seconds: float
     server_version: str = ""
-    #: Why it failed, as in `docs/errors.md`.
+    #: "OpenBao" or "Vault": the drill's server, and the one that made the backup. Empty if it is unknown.
+    product: str = ""
+    backup_product: str = ""
+    #: What a drill that passed has covered, as in its result. Older statements have none of it.
+    canaries: tuple[str, ...] = ()
+    records: int = 0
+    records_held: int = 0
+    mounts: int = 0
+    mounts_answered: int = 0
+    not_checked: tuple[str, ...] = ()
+    #: Why it failed, as in `docs/reference/errors.md`.
     reason: str = ""
     message: str = ""
     tool: str

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
@@ -11,6 +11,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import (
     AttestationName,
     attestation_key,
+    backup_key_of_companion,
     backup_key_of_receipt,
     is_object_name,
     parse_attestation_key,
@@ -72,6 +73,7 @@ def _backups_by_folder(
     named: dict[str, list[StoredBackup]] = {}
     receipts: dict[str, Stored] = {}
     attested: dict[str, list[AttestationName]] = {}
+    unknown: dict[str, list[str]] = {}
     known: dict[str, bool] = {}
     for stored in objects:
         folder = stored.key.rpartition("/")[0]
@@ -87,16 +89,23 @@ def _backups_by_folder(
                 modified=stored.modified,
                 proven=False,
                 kind=name.kind,
+                archived=stored.archived,
             )
             named.setdefault(folder, []).append(backup)
         elif (key := backup_key_of_receipt(stored.key)) is not None:
             receipts[key] = stored
         elif (attestation := parse_attestation_key(stored.key)) is not None:
             attested.setdefault(attestation.backup, []).append(attestation)
+        elif (key := backup_key_of_companion(stored.key)) is not None:
+            unknown.setdefault(key, []).append(stored.key)
     for backups in named.values():
         # Some tools create an empty object for each folder. Without the size, "<backup>.snap/" would look
         # like a backup.
-        backups[:] = [backup for backup in backups if backup.size or backup.key in receipts]
+        backups[:] = [
+            replace(backup, unknown=tuple(unknown[backup.key])) if backup.key in unknown else backup
+            for backup in backups
+            if backup.size or backup.key in receipts
+        ]
     for key in receipts.keys() - {backup.key for backups in named.values() for backup in backups}:
         _add_lost(named, key, receipts[key].modified)
     return {
@@ -125,22 +134,27 @@ def _with_statements(backup: StoredBackup, receipt: bool, attested: list[Attesta
     times: dict[str, list[datetime]] = {}
     for each in attested:
         times.setdefault(each.what, []).append(each.moment)
-    damaged = receipt and any(_is_of(moment, backup) for moment in times.get("damaged", ()))
+    verified = tuple(sorted(times.get("verified", ())))
+    damaged = receipt and not all(_is_outdated(each, backup, verified) for each in times.get("damaged", ()))
     return replace(
         backup,
         proven=receipt and not damaged,
         damaged=damaged,
         shrunk="shrunk" in times,
-        verified=tuple(sorted(times.get("verified", ()))),
+        verified=verified,
         opened=tuple(sorted(times.get("opened", ()))),
         pinned_until=max(times.get("pinned", ()), default=None),
         attestations=tuple(attestation_key(*each) for each in attested),
     )
 
 
-def _is_of(moment: datetime, backup: StoredBackup) -> bool:
-    """Whether the object is from this time. A later one is another object."""
-    return abs(backup.modified - moment) < SAME_OBJECT
+def _is_outdated(damaged: datetime, backup: StoredBackup, verified: Sequence[datetime]) -> bool:
+    """Whether the object was written after the one that was found damaged, and verified since.
+
+    A later time alone proves no repair: `cp -r` and the move of a bucket give the same bytes a new time.
+    """
+    written = backup.modified.replace(microsecond=0)
+    return backup.modified - damaged >= SAME_OBJECT and any(moment >= written for moment in verified)
 
 
 def age_order(backup: StoredBackup) -> tuple[datetime, datetime, str]:

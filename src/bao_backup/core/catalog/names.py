@@ -7,6 +7,7 @@ plus `.json`. All names are functions of the slot, so that a repeated run finds 
 from __future__ import annotations
 
 import re
+from collections.abc import Container, Iterable
 from datetime import UTC, datetime
 from enum import StrEnum
 from hashlib import sha256
@@ -36,7 +37,8 @@ _NAME = re.compile(
     r"-(?P<id>[0-9a-f]{8})\.snap"
 )
 _ATTESTED = re.compile(
-    r"(?P<key>.+\.snap)\.(?P<what>taken|verified|damaged|shrunk|opened|drilled|resealed|pinned)-"
+    r"(?P<key>.+\.snap)\."
+    r"(?P<what>taken|verified|damaged|shrunk|accepted|opened|drilled|resealed|pinned|unpinned)-"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z\.json"
 )
 # A Kubernetes name (RFC 1123), which is also safe as a part of a key.
@@ -172,6 +174,20 @@ def parse_attestation_key(key: str) -> AttestationName | None:
         return None
     moment = _moment(found)
     return None if moment is None else AttestationName(found["key"], found["what"], moment)
+
+
+def named_statements(keys: Iterable[str], kinds: Container[str]) -> list[AttestationName]:
+    """The statements of these kinds among the keys, the oldest first."""
+    names = (name for name in map(parse_attestation_key, keys) if name is not None and name.what in kinds)
+    return sorted(names, key=lambda name: name.moment)
+
+
+def backup_key_of_companion(key: str) -> str | None:
+    """The key of the backup that `<backup>.<anything>.json` is beside. None for any other key."""
+    folder, _, name = key.rpartition("/")
+    stem, _, rest = name.partition(f"{SNAPSHOT_SUFFIX}.")
+    backup = f"{folder}/{stem}{SNAPSHOT_SUFFIX}"
+    return backup if rest.endswith(_RECEIPT_SUFFIX) and parse_key(backup, folder) else None
 
 
 def parse_key(key: str, prefix: str) -> BackupName | None:

@@ -13,8 +13,10 @@ import msgspec
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
+from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents, Inventory, SnapshotMeta
+from bao_backup.core.snapshot.inventory_change import Peak
 from bao_backup.core.values import Moment, Value
 
 RECEIPT_VERSION = 1
@@ -58,11 +60,15 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     trigger: Trigger | None = None
     cluster: ClusterIdentity
     snapshot: SnapshotMeta
+    #: Whether the snapshot was shown to hold the leader's data. None if no run of this version took it.
+    leader_check: LeaderCheck | None = None
     members: dict[str, str]
     inventory: Inventory
     verification: Verification
     #: Whether it was compared with the backup before it, which may hold more. Earlier versions do not say.
     compared: bool = True
+    #: What earlier backups held more, so that a loss adds up even after retention has deleted them.
+    peaks: tuple[Peak, ...] = ()
     #: The end of the object's lock, if the target locks objects. The receipt has the same lock.
     locked_until: Moment | None = None
     tool: str

@@ -8,10 +8,13 @@ from itertools import pairwise
 
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.evidence import DrilledBackup
+from bao_backup.core.catalog.holds import Hold, Release
 from bao_backup.core.values import Moment, Value
 
 #: The kinds of statements that a report lists for each backup.
 REPORTED_KINDS = (AttestationKind.VERIFIED, AttestationKind.OPENED, AttestationKind.DRILLED)
+#: Why a backup is neither good nor bad.
+RECEIPT_ARCHIVED = "not checked: its receipt or signature is archived"
 
 
 class Finding(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -44,6 +47,17 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     signed_by: str = ""
     #: The oldest first.
     findings: tuple[Finding, ...] = ()
+    #: The id of the server's cluster, from the receipt.
+    cluster_id: str = ""
+    #: The end of its object lock.
+    locked_until: Moment | None = None
+    #: It, or its receipt, is in an archive tier.
+    archived: bool = False
+
+    @property
+    def unknown(self) -> bool:
+        """Whether it is unknown if the backup is good."""
+        return self.why == RECEIPT_ARCHIVED
 
 
 class RejectedStatement(Value, frozen=True, kw_only=True):
@@ -61,6 +75,10 @@ class RecoveryPoint(Value, frozen=True, kw_only=True):
     #: The next good backup, or the time of the report.
     end: Moment
     since_last_seconds: float
+    #: Where the measurement begins: at the report's beginning, or later, at the oldest good backup.
+    covered_since: Moment
+    #: The part of the report's time before that. No backup in the store restores to it.
+    uncovered_seconds: float
 
 
 class RecoveryTime(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -102,6 +120,12 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The newest first.
     backups: tuple[ReportedBackup, ...]
     rejected: tuple[RejectedStatement, ...]
+    #: How many backups are not listed: they were taken, and last checked, before the report's time.
+    older: int = 0
+    #: What holds retention back now, whatever the backup's age.
+    holds: tuple[Hold, ...] = ()
+    #: What people accepted and unpinned in the report's time, also of backups that are deleted since.
+    releases: tuple[Release, ...] = ()
 
 
 def totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
@@ -127,7 +151,8 @@ def recovery_point(good: Sequence[datetime], since: datetime, now: datetime) -> 
     """Measure the RPO from the times of the good backups, in any order.
 
     The last backup before `since` counts as the start of the first gap. The time since the last backup is a
-    gap, too. None without a good backup.
+    gap, too. The time before the oldest backup is none, but uncovered: retention may have deleted its
+    backups. None without a good backup.
     """
     times = sorted(time for time in good if time <= now)
     if not times:
@@ -139,6 +164,8 @@ def recovery_point(good: Sequence[datetime], since: datetime, now: datetime) -> 
         start=start,
         end=end,
         since_last_seconds=(now - times[-1]).total_seconds(),
+        covered_since=max(since, times[0]),
+        uncovered_seconds=max((times[0] - since).total_seconds(), 0.0),
     )
 
 

@@ -14,7 +14,8 @@ The rules, in this order, separately for each class of backups (ordinary and `pr
 4. One that is dated in the future is kept and not counted: a clock that was wrong once must not
    push out the backups of today. The same goes for a doubt that says to keep it, and for a damaged one:
    anyone who may write to the bucket may say that a backup is damaged, and must not make retention drop it.
-5. One that somebody pinned stays until its pin ends, and one that is locked until its lock ends.
+5. One that somebody pinned stays until its pin ends, and one that is locked until its lock ends. So does one
+   with an object of an unknown kind beside it: a later version may hold backups in a new way.
 6. While a backup is marked because it holds far less than the one before it, no older one is dropped.
 7. A class that the policy does not name is neither counted nor dropped; none can name `pre-restore`.
 
@@ -100,12 +101,13 @@ def plan_retention(
     if now.tzinfo is None:
         raise InternalError("plan retention", "the time has no zone")
     ordered = sorted(backups, key=age_order, reverse=True)
-    classes = _classes(policy)
+    classes = classes_of(policy)
     decisions: list[RetentionDecision] = []
     for kind in sorted({backup.kind for backup in ordered}):
         of_kind = [backup for backup in ordered if backup.kind == kind]
         decisions += _plan_class(of_kind, classes.get(kind), now, doubts)
     decisions = [_unless_locked(_unless_pinned(each, now), policy.locked_for, now) for each in decisions]
+    decisions = [_unless_unknown(each) for each in decisions]
     shrunk = next((backup for backup in ordered if backup.shrunk and backup.taken <= now), None)
     if shrunk is not None:
         decisions = [_unless_before(shrunk, each) for each in decisions]
@@ -118,12 +120,14 @@ def depends_on_time(plan: Plan, policy: RetentionPolicy) -> bool:
 
     An object lock is none of these: the store itself enforces it.
     """
-    aged = {kind for kind, each in _classes(policy).items() if each is not None and each.max_age is not None}
+    aged = {
+        kind for kind, each in classes_of(policy).items() if each is not None and each.max_age is not None
+    }
     dropped = [decision.backup for decision in plan.dropped]
     return any(backup.kind in aged or backup.pinned_until is not None for backup in dropped)
 
 
-def _classes(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
+def classes_of(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
     """The rules of each class of backups that a policy can name."""
     return {"": policy, PRE_UPGRADE_KIND: policy.pre_upgrade}
 
@@ -136,12 +140,19 @@ def _unless_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecis
     return _keep(decision.backup, f"pinned{when}, then: {decision.why}")
 
 
+def _unless_unknown(decision: RetentionDecision) -> RetentionDecision:
+    if decision.keep or not decision.backup.unknown:
+        return decision
+    name = decision.backup.unknown[0].rpartition("/")[2]
+    return _keep(decision.backup, f"this version does not know {name}, else: {decision.why}")
+
+
 def _unless_before(shrunk: StoredBackup, decision: RetentionDecision) -> RetentionDecision:
     """Keep a shrunk backup, which carries the mark, and the older ones, which may hold the missing data."""
     if decision.keep or age_order(decision.backup) > age_order(shrunk):
         return decision
     name = shrunk.key.rpartition("/")[2]
-    return _keep(decision.backup, f"{name} holds far less (bao-backup accept), then: {decision.why}")
+    return _keep(decision.backup, f"{name} has shrunk (bao-backup accept), then: {decision.why}")
 
 
 def _unless_locked(

@@ -31,6 +31,15 @@ class ScrubPlan(Value, frozen=True, kw_only=True):
     postponed: tuple[StoredBackup, ...] = ()
     #: How many of the postponed ones were not read for longer than the policy allows, without damaged ones.
     overdue: int = 0
+    #: Due, but in an archive tier.
+    archived: tuple[StoredBackup, ...] = ()
+    #: In bytes; 0: no limit.
+    max_bytes: int = 0
+
+
+def fits(backup: StoredBackup, spent: int, max_bytes: int) -> bool:
+    """Whether the backup is within the budget, after so many bytes. The first one always is."""
+    return not (spent and max_bytes and spent + backup.size > max_bytes)
 
 
 def last_read(backup: StoredBackup, now: datetime) -> datetime:
@@ -59,12 +68,20 @@ def plan_scrub(
         (b for b in backups if b.lost or ((b.proven or b.damaged) and now - read[b.key] >= every - _EARLY)),
         key=lambda backup: (not backup.lost, backup.damaged, read[backup.key], backup.key),
     )
+    archived = tuple(backup for backup in due if backup.archived)
+    due = [backup for backup in due if not backup.archived]
     count, size = 0, 0
     for backup in due:
-        if size and policy.max_bytes and size + backup.size > policy.max_bytes:
+        if not fits(backup, size, policy.max_bytes):
             break
         size += backup.size
         count += 1
     postponed = tuple(due[count:])
     overdue = sum(now - read[backup.key] > every for backup in postponed if not backup.damaged)
-    return ScrubPlan(chosen=tuple(due[:count]), postponed=postponed, overdue=overdue)
+    return ScrubPlan(
+        chosen=tuple(due[:count]),
+        postponed=postponed,
+        overdue=overdue,
+        archived=archived,
+        max_bytes=policy.max_bytes,
+    )

@@ -26,12 +26,19 @@ EXPECTED_FUTURE = EXPECTED_TIME.replace("how long ago", "how long from now")
 
 # RFC 3339. A space instead of the T is also allowed, since `list` prints it.
 _TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,6})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII)
+#: A time as it stands in a backup's key. For Python and RE2.
+KEY_TIME = r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$"
 _DATE = re.compile(r"\d{4}-\d{2}-\d{2}", re.ASCII)
 _LONGEST_TEXT = 100
 
 
+def with_colons(text: str) -> str:
+    """The time of a backup's key in RFC 3339. Any other text is returned as it is."""
+    return re.sub(KEY_TIME, r"\1:\2:\3Z", text)
+
+
 def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datetime:
-    """Parse a time: RFC 3339, a date in UTC, or a duration before `now`.
+    """Parse a time: RFC 3339 or as in a key, a date in UTC, or a duration before `now`.
 
     A date means its first moment, or its last moment with `end_of_day`.
 
@@ -39,8 +46,8 @@ def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datet
         ConfigurationError: `why` says what is expected.
     """
     try:
-        if _TIME.fullmatch(text):
-            return datetime.fromisoformat(text.upper()).astimezone(UTC)
+        if _TIME.fullmatch(with_colons(text)):
+            return datetime.fromisoformat(with_colons(text).upper()).astimezone(UTC)
         if _DATE.fullmatch(text):
             day = datetime.fromisoformat(text).date()
             return datetime.combine(day, time.max if end_of_day else time.min, UTC)

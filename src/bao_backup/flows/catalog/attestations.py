@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
 from typing import Generic, NamedTuple, TypeVar
 
+from bao_backup import __version__
 from bao_backup.core.catalog.attestation import (
     MAXIMUM_ATTESTATION_SIZE,
     AttestationKind,
@@ -15,10 +18,12 @@ from bao_backup.core.catalog.attestation import (
     encode_attestation,
     predicate_of,
 )
+from bao_backup.core.catalog.evidence import ReadBackup
 from bao_backup.core.catalog.names import AttestationName, attestation_key
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.catalog.read import DECODING, Readable, read_small
 from bao_backup.ports import Store
 
@@ -65,6 +70,15 @@ def attest(
         if read_small(store, name, MAXIMUM_ATTESTATION_SIZE) != body:
             raise
     return name
+
+
+def record_reading(
+    store: Store, stored: Stored, sha256: str, now: datetime, signing_key: SigningKey | None = None
+) -> None:
+    """Write that every byte of the object was read, and is right. Raises StorageError."""
+    read = ReadBackup(time=now, size=stored.size, tool=f"bao-backup {__version__}")
+    with suppress(ObjectExistsError):  # it was read twice within a second
+        attest(store, AttestationKind.VERIFIED, stored.key, sha256, read, signing_key)
 
 
 def read_statement(

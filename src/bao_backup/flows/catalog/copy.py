@@ -11,17 +11,40 @@ from bao_backup.core.catalog.attestation import (
     PublicKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import attestation_key, parse_attestation_key, receipt_key
+from bao_backup.core.catalog.names import parse_attestation_key, receipt_key
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
+from bao_backup.core.errors.storage import (
+    ObjectChangedError,
+    ObjectExistsError,
+    ObjectNotFoundError,
+    StorageError,
+)
 from bao_backup.core.errors.verification import StoredDiffersError, VerificationError
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.flows.catalog.read import DECODING, about_stored, compare, read_small, read_whole
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.catalog.attestations import record_reading
+from bao_backup.flows.catalog.damage import (
+    WRONG_BYTES,
+    clear_damage,
+    damage_inside,
+    record_damage,
+    recorded_damage,
+    still_bad,
+)
+from bao_backup.flows.catalog.holds.release import was_released
+from bao_backup.flows.catalog.read import DECODING, compare, read_receipt, read_small, read_whole
+from bao_backup.flows.catalog.reading import read_chunks
 from bao_backup.flows.catalog.signatures import signer_of
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict, failed_verdict, verdicts_of
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource
+from bao_backup.flows.catalog.verify import (
+    VerifiedBackup,
+    VerifyVerdict,
+    failed_verdict,
+    verdicts_of,
+)
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.pipeline import Limit, Proven, transfer
+from bao_backup.flows.transfer.pipeline import Limit, Proven, transfer_with_restarts
 from bao_backup.ports import Store
 
 #: Statements about the stored bytes. They do not hold for a copy.
@@ -59,9 +82,14 @@ def missing_statements(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> dict[str, tuple[str, ...]]:
     """By the backup's key, the keys of pins and other statements that are newer than its good copy."""
-    there = {copy.key: copy.attestations for copy in copies if copy.proven}
+    there = {copy.key: copy for copy in copies if copy.proven}
     late = {
-        backup.key: tuple(_without(set(backup.attestations).difference(there[backup.key]), _NOT_AGAIN))
+        backup.key: (
+            *_without(
+                sorted(set(backup.attestations).difference(there[backup.key].attestations)), _NOT_AGAIN
+            ),
+            *sorted(set(backup.unknown).difference(there[backup.key].unknown)),
+        )
         for backup in backups
         if backup.good and backup.key in there
     }
@@ -95,6 +123,7 @@ class CopyFlow:
         context: of the run.
         trusted: with any key here, only a backup that one of them signed is copied.
         limit: of the bandwidth to the other store.
+        recorder: records damage of a backup in `source`.
     """
 
     def __init__(
@@ -104,12 +133,14 @@ class CopyFlow:
         context: RunContext,
         trusted: Sequence[PublicKey] = (),
         limit: Limit | None = None,
+        recorder: Recorder | None = None,
     ) -> None:
         self._source = source
         self._copies = copies
         self._context = context
         self._trusted = trusted
         self._limit = limit
+        self._recorder = recorder
 
     def sweep(self, prefix: str) -> None:
         """Remove unfinished uploads of killed runs from the other store. A failure is only reported."""
@@ -124,16 +155,45 @@ class CopyFlow:
             if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
                 yield verified
 
-    def copy_statements(self, late: Mapping[str, Iterable[str]]) -> Iterator[VerifiedBackup]:
-        """Copy what `missing_statements` found. Yield a verdict only for a backup with a failure."""
+    def copy_statements(
+        self, late: Mapping[str, Iterable[str]], copies: Iterable[StoredBackup] = ()
+    ) -> Iterator[VerifiedBackup]:
+        """Copy what `missing_statements` found, but no pin that somebody ended among the `copies`.
+
+        Yields a verdict only for a backup with a failure.
+        """
+        there = {copy.key: copy.attestations for copy in copies}
         for key, names in late.items():
             self._context.cancellation.raise_if_cancelled()
             try:
                 for name in names:
                     with suppress(ObjectNotFoundError):  # deleted since the LIST
-                        self._copy_statement(name)
+                        if not was_released(self._source, self._copies, name, there.get(key, ())):
+                            self._copy_statement(name)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
+
+    def copy_damage(
+        self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
+    ) -> Iterator[VerifiedBackup]:
+        """Record for good copies what `prove` or a drill found in their originals. Yields their verdicts.
+
+        Wrong bytes concern one store only. Any other damage is in the snapshot, and so in each copy of it.
+        """
+        there = {copy.key for copy in copies if copy.proven}
+        for key in (backup.key for backup in backups if backup.damaged and backup.key in there):
+            self._context.cancellation.raise_if_cancelled()
+            try:
+                original, copy = (self._open(store, key) for store in (self._source, self._copies))
+                damaged = damage_inside(original)
+            except (StorageError, VerificationError) as error:
+                yield failed_verdict(key, error)
+                continue
+            if damaged and original.receipt == copy.receipt:
+                yield failed_verdict(key, record_damage(copy, still_bad(copy, damaged), damaged.reason))
+
+    def _open(self, store: Store, key: str) -> SnapshotSource:
+        return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
 
     def _copy_statement(self, name: str) -> None:
         self._write(name, read_small(self._source, name, MAXIMUM_ATTESTATION_SIZE))
@@ -158,42 +218,48 @@ class CopyFlow:
             receipt = decode_receipt(body, key)
         if self._trusted:
             signer_of(self._source, receipt, self._trusted)
-        if not self._is_there(receipt):
+        there = self._head_of_copy(key)
+        if there is None or not self._confirm(receipt, there):
             self._context.reporter.report(f"copying {self._source.location}/{key} to {self._copies.location}")
-            transfer(self._copies, key, self._read(receipt), self._context.cancellation, limit=self._limit)
-        for name in _without(backup.attestations, _OF_ONE_STORE):
+            transfer_with_restarts(self._copies, key, lambda: self._read(receipt), self._context, self._limit)
+            # The object that it replaced may be recorded as damaged.
+            if there is not None and not self._confirm(receipt, self._copies.head(key)):
+                raise ObjectChangedError(f"copy {key}", "the new copy differs from what was sent")
+        for name in (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown):
             self._copy_statement(name)
         self._write(receipt_key(key), body)
         return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
 
-    def _is_there(self, receipt: Receipt) -> bool:
-        """Whether the copy has the same bytes: an earlier run was killed before it wrote the receipt.
+    def _head_of_copy(self, key: str) -> Stored | None:
+        try:
+            return self._copies.head(key)
+        except ObjectNotFoundError:
+            return None
 
-        Then nobody needs to know any more that the copy was once read as damaged.
+    def _confirm(self, receipt: Receipt, stored: Stored) -> bool:
+        """Whether the copy has the receipt's bytes, as after a run that was killed before the receipt.
+
+        Then a record of wrong bytes there ends. Raises VerificationError if other damage is recorded.
         """
         try:
-            stored = self._copies.head(receipt.key)
             compare(receipt, read_whole(self._copies, stored, self._context))
         except (ObjectNotFoundError, VerificationError):
             return False
-        with suppress(ObjectNotFoundError):
-            mark = attestation_key(receipt.key, AttestationKind.DAMAGED, stored.modified)
-            self._copies.delete(self._copies.head(mark).key)
+        copy = SnapshotSource(self._copies, stored, self._context, receipt)
+        if damaged := clear_damage(copy, *WRONG_BYTES):
+            raise still_bad(copy, damaged)
+        if recorded_damage(copy):  # a copy has no right to delete the record
+            now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
+            record_reading(self._copies, stored, receipt.sha256, now)
         return True
 
     def _read(self, receipt: Receipt) -> Proven:
         """Yield the backup's chunks. Only if they equal the receipt does the upload complete."""
         stored = self._source.head(receipt.key)
-        reader = ArchiveReader()
-        with about_stored(self._source, stored.key):
-            for chunk in self._source.get(stored.key, etag=stored.etag):
-                self._context.cancellation.raise_if_cancelled()
-                reader.feed(chunk)
-                self._context.reporter.progress(reader.size, stored.size)
-                yield chunk
-            contents = reader.finish()
-        compare(receipt, contents)
-        yield contents
+        source = SnapshotSource(self._source, stored, self._context, receipt, self._recorder)
+        reader = ArchiveReader(counted=False)
+        yield from read_chunks(source, reader)
+        yield reader.finish()
 
     def _write(self, name: str, body: bytes) -> None:
         """Write a small object. The same one may be there already."""

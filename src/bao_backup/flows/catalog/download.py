@@ -4,35 +4,48 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.flows.catalog.read import about_stored, compare, read_receipt
+from bao_backup.flows.catalog.reading import read_chunks
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
 
-def download(store: Store, key: str, write: Callable[[bytes], object], context: RunContext) -> Contents:
+def download(
+    store: Store,
+    key: str,
+    write: Callable[[bytes], object],
+    context: RunContext,
+    recorder: Recorder | None = None,
+) -> Contents:
     """Pass each chunk to `write`. Returns the verified contents.
 
-    The written data is only complete after a normal return. Raises ArchiveError or StoredDiffersError
-    otherwise. A backup without a receipt is only compared with its own checksums.
+    The written data is only complete after a normal return. Raises as `read_chunks` otherwise. A backup
+    without a readable receipt is only compared with its own checksums.
     """
-    head = store.head(key)
+    stored, missing = store.head(key), f"{key} has no receipt"
     try:
-        receipt = read_receipt(store, key)
-    except ObjectNotFoundError:
-        receipt = None
-        context.reporter.report(f"{key} has no receipt: proven by its own checksums alone")
-    context.reporter.report(f"reading {store.location}/{key}")
+        receipt = find_receipt(store, key)
+    except ObjectArchivedError:
+        receipt, missing = None, f"warning: the receipt of {key} is archived"
+    source = SnapshotSource(store, stored, context, receipt, recorder)
+    if receipt is None:
+        context.reporter.report(f"{missing}: proven by its own checksums alone")
+    context.reporter.report(f"reading {source.name}")
     reader = ArchiveReader()
-    with about_stored(store, key):
-        for chunk in store.get(key, etag=head.etag):
-            context.cancellation.raise_if_cancelled()
-            reader.feed(chunk)
-            write(chunk)
-            context.reporter.progress(reader.size, head.size)
-        contents = reader.finish()
-    if receipt is not None:
-        compare(receipt, contents)
-    return contents
+    for chunk in read_chunks(source, reader):
+        write(chunk)
+    return reader.finish()
+
+
+def download_unverified(store: Store, key: str, write: Callable[[bytes], object], context: RunContext) -> int:
+    """Pass each chunk of any object to `write`, and return its size. For packed and damaged snapshots."""
+    stored, size = store.head(key), 0
+    for chunk in store.get(key, etag=stored.etag):
+        context.cancellation.raise_if_cancelled()
+        write(chunk)
+        size += len(chunk)
+        context.reporter.progress(size, stored.size)
+    return size

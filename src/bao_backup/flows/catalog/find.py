@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from datetime import datetime
+
+from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
+from bao_backup.core.catalog.others import is_backup_key, possible_keys
 from bao_backup.core.catalog.selection import describe_newer, find_backups, good_backups
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageDeniedError
+from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
+from bao_backup.core.health.target import candidates
+from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.read import Readable, read_receipt
@@ -56,6 +63,8 @@ def find_backup(
     if len(found) > 1:
         names = ", ".join(backup.key.rpartition("/")[2] for backup in found[:3])
         raise ConfigurationError(doing, f"{len(found)} match: {names}", hint="give a longer part of the name")
+    if found[0].damaged:
+        reporter.report(f"warning: {found[0].key} is recorded as damaged")
     return found[0]
 
 
@@ -64,13 +73,80 @@ def complete_key(
 ) -> str:
     """The full key for `key`, which may end in a part of a backup's name, such as "PREFIX/5c7ad90e".
 
-    Only such a part needs a LIST. Raises as `find_backup`.
+    Only such a part needs a LIST. The name may also be that of another tool's snapshot, as for `find_other`.
+    Raises as `find_backup`.
     """
     folder, _, name = key.rpartition("/")
-    if folder != prefix or name.endswith(SNAPSHOT_SUFFIX):
+    if is_backup_key(key):
         return key
-    backups = catalogue(store.list(prefix), prefix)
-    return find_backup(store, prefix, backups, name, trusted, reporter).key
+    text = name if folder == prefix else key
+    if folder == prefix and not name.endswith(SNAPSHOT_SUFFIX):
+        return find_readable(
+            store, prefix, catalogue(store.list(prefix), prefix), text, trusted, reporter
+        ).key
+    other = find_other(store, prefix, text)
+    return other.key if other else key
+
+
+def find_readable(
+    store: Readable,
+    prefix: str,
+    backups: Sequence[StoredBackup],
+    key: str,
+    trusted: Sequence[PublicKey],
+    reporter: Reporter,
+) -> StoredBackup:
+    """As `find_backup`, or else another tool's snapshot with this key: for commands that only read."""
+    try:
+        return find_backup(store, prefix, backups, key, trusted, reporter)
+    except ObjectNotFoundError:
+        other = find_other(store, prefix, key)
+        if other is None:
+            raise
+    return StoredBackup(
+        key=other.key, taken=other.modified, size=other.size, modified=other.modified, proven=False
+    )
+
+
+def find_other(store: Readable, prefix: str, text: str) -> Stored | None:
+    """The object of another tool that `text` names, or None.
+
+    It is looked for in the cluster's folder `prefix`, below the target's path prefix, and as a full key.
+    """
+    if text in {LATEST, OLDEST, RANDOM}:
+        return None
+    for key in possible_keys(text, prefix, "/".join(prefix.split("/")[:-2])):
+        # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
+        with suppress(ObjectNotFoundError, StorageDeniedError, ConfigurationError):
+            return store.head(key)
+    return None
+
+
+def find_newest(
+    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
+) -> tuple[StoredBackup | None, list[str]]:
+    """The newest backup that its receipt confirms, and why each good-looking one before it does not count.
+
+    One whose receipt is archived is returned as archived.
+    It reads no snapshot. Raises StorageError, and ReceiptVersionError for a receipt of a later release.
+    """
+    refused: list[str] = []
+    for backup in candidates(backups, now):
+        try:
+            receipt = read_receipt(store, backup.key)
+            if trusted:
+                signer_of(store, receipt, trusted)
+        except ReceiptVersionError:
+            raise
+        except ObjectArchivedError:
+            return replace(backup, archived=True), refused
+        except (VerificationError, ObjectNotFoundError) as error:
+            refused.append(f"{backup.key} does not count: {error.why}")
+            continue
+        if receipt.size == backup.size:
+            return backup, refused
+        refused.append(f"{backup.key} has {backup.size} bytes, and its receipt says {receipt.size}")
+    return None, refused
 
 
 def _choose(
@@ -82,6 +158,9 @@ def _choose(
 ) -> tuple[StoredBackup, ...]:
     """The first good backup in the order that the word means."""
     good = list(good_backups(backups))
+    if word != LATEST and (readable := [each for each in good if not each.archived]) and readable != good:
+        reporter.report(f"{word}: left out {count_in_words(len(good) - len(readable), 'archived backup')}")
+        good = readable
     if word == OLDEST:
         good.reverse()
     elif word == RANDOM:

@@ -8,7 +8,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT, lost_areas
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT, lost_areas, lost_since
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.catalog.read import Readable, read_receipt
 
@@ -26,10 +26,14 @@ def describe_fuller(store: Readable, chosen: StoredBackup, backups: Sequence[Sto
     if fuller is None:
         return ""
     try:
-        before, after = (read_receipt(store, each.key).inventory for each in (fuller, chosen))
+        before, after = (read_receipt(store, each.key) for each in (fuller, chosen))
     except BaoBackupError as error:
-        return f"{marked[-1].key} holds far less than the backup before it; compare them: {error.why}"
-    lost = sum(area.lost for area in lost_areas(before, after, DEFAULT_DROP_PERCENT))
+        return f"{marked[-1].key} has shrunk; compare them: {error.why}"
+    areas = lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT)
+    if not areas and (slowly := lost_since(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)):
+        lacking = count_in_words(sum(area.lost for area in slowly), "record")
+        return f"{chosen.key} lacks {lacking} that earlier backups held: is it the right one?"
+    lost = sum(area.lost for area in areas)
     if not lost:
         return ""  # a restore brought it back
     return (

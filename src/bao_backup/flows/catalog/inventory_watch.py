@@ -1,4 +1,4 @@
-"""Marks a backup that holds far less than the one before it, until somebody accepts that.
+"""Marks a backup that holds far less than those before it, until somebody accepts that.
 
 Somebody may have deleted a mount, or a server may have lost its data. Such a backup is good, but retention
 must not drop the older ones, which still hold what is missing.
@@ -22,7 +22,14 @@ from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.snapshot.inventory_change import AreaChange, lost_areas
+from bao_backup.core.snapshot.inventory_change import (
+    AreaChange,
+    Peak,
+    follow_peaks,
+    lost_areas,
+    lost_since,
+    outermost,
+)
 from bao_backup.flows.catalog.attestations import attest
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.catalog.signatures import signer_of
@@ -55,6 +62,8 @@ class InventoryWatch:
         self.lost: tuple[AreaChange, ...] = ()
         #: Why it was not compared. Empty: it was.
         self.fault = ""
+        #: The cluster's backups at the comparison. None: they could not be listed.
+        self.backups: tuple[StoredBackup, ...] | None = None
 
     def compare(self, receipt: Receipt) -> Receipt:
         """Mark the backup if it holds far less. Returns the receipt, which notes that it was compared.
@@ -62,13 +71,14 @@ class InventoryWatch:
         Call this before the receipt is written: a run that is killed in between leaves no backup that counts
         without its mark. A fault does not raise. Then the next run compares with an older backup, too.
         """
-        self.lost, self.fault = (), ""
+        self.lost, self.fault, self.backups = (), "", None
+        peaks: tuple[Peak, ...] = ()
         try:
-            backups = catalogue(self._store.list(self._prefix), self._prefix)
-            self.lost = mark_if_shrunk(
+            self.backups = catalogue(self._store.list(self._prefix), self._prefix)
+            self.lost, peaks = mark_if_shrunk(
                 self._store,
                 receipt,
-                backups,
+                self.backups,
                 self._percent,
                 trusted=self._trusted,
                 signing_key=self._signing_key,
@@ -76,7 +86,7 @@ class InventoryWatch:
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
             self.fault = f"not compared with the backup before: {known.why}"
-        return replace(receipt, compared=not self.fault)
+        return replace(receipt, compared=not self.fault, peaks=peaks)
 
 
 def mark_if_shrunk(
@@ -87,23 +97,35 @@ def mark_if_shrunk(
     *,
     trusted: Sequence[PublicKey] = (),
     signing_key: SigningKey | None = None,
-) -> tuple[AreaChange, ...]:
-    """Mark a new backup if a mount lost more than `percent` of its entries; returns what was lost.
+) -> tuple[tuple[AreaChange, ...], tuple[Peak, ...]]:
+    """Mark a new backup if a mount lost more than `percent` of its entries, at once or since its peak.
 
-    `backups` are the cluster's, newest first. Raises StorageError.
+    Returns what was lost, and the peaks for the receipt. `backups` are the cluster's, newest first. Raises
+    StorageError.
     """
+    now, inventory = receipt.finished, receipt.inventory
+    peaks: tuple[Peak, ...] = ()
+    if now is None:
+        return (), ()
     for before in _backups_before(store, receipt, backups, trusted):
-        lost = lost_areas(before.inventory, receipt.inventory, percent)
-        if lost and receipt.finished is not None:
-            shrunk = ShrunkBackup(
-                time=receipt.finished, previous=before.key, areas=lost, tool=f"bao-backup {__version__}"
-            )
+        peaks = follow_peaks(before.peaks, before.inventory, before.key, inventory, now)
+        at_once = lost_areas(before.inventory, inventory, percent)
+        lost = outermost((*at_once, *lost_since(peaks, inventory, percent)))
+        if lost:
+            previous = before.key if at_once else next(p.key for p in peaks if p.name == lost[0].name)
+            shrunk = ShrunkBackup(time=now, previous=previous, areas=lost, tool=f"bao-backup {__version__}")
             with suppress(ObjectExistsError):  # another start of the same run marked it
                 attest(store, AttestationKind.SHRUNK, receipt.key, receipt.sha256, shrunk, signing_key)
-            return lost
+            # The mark stands for this loss from now on, and so does its acceptance.
+            marked = tuple(f"{area.name}/" for area in lost)
+            return lost, tuple(peak for peak in peaks if not _overlaps(f"{peak.name}/", marked))
         if before.compared:
             break
-    return ()
+    return (), peaks
+
+
+def _overlaps(name: str, others: Iterable[str]) -> bool:
+    return any(name.startswith(other) or other.startswith(name) for other in others)
 
 
 def _backups_before(

@@ -8,7 +8,7 @@ from bao_backup.core.catalog.attestation import MAXIMUM_ATTESTATION_SIZE, Attest
 from bao_backup.core.catalog.backups import KeysProof, KeysState, StoredBackup
 from bao_backup.core.catalog.names import AttestationName, attestation_key
 from bao_backup.core.catalog.opened import OpenedBackup, decode_opened
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.catalog.attestations import Statement, read_statement
 from bao_backup.flows.catalog.read import DECODING, Readable, read_small
@@ -17,7 +17,7 @@ from bao_backup.flows.catalog.read import DECODING, Readable, read_small
 def find_last_opening(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey] = ()
 ) -> OpenedBackup | None:
-    """The newest result of `prove` beside these backups. None if none was opened with its keys.
+    """The newest result of `prove` beside these backups. None if there is none, or if it is archived.
 
     With `trusted` keys, only signed results count.
     """
@@ -28,6 +28,8 @@ def find_last_opening(
             return read_opening(store, name, trusted).predicate
         except ObjectNotFoundError:
             continue  # somebody else has just deleted the backup
+        except ObjectArchivedError:
+            return None  # an older result would be outdated
         except VerificationError:
             if not trusted:
                 raise

@@ -1,9 +1,9 @@
-"""Reads a stored backup and its receipt, and compares them."""
+"""Reads small objects and receipts, and compares a snapshot with its receipt."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections import deque
+from collections.abc import Iterator
 from threading import Lock
 from typing import Protocol
 
@@ -18,9 +18,6 @@ from bao_backup.flows.run_context import RunContext
 #: Held while JSON from a store is decoded, since several threads may read at once. msgspec prepares a type
 #: when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with 0.22.0).
 DECODING = Lock()
-#: The hints for an invalid snapshot in a store, and for one in a file.
-_OF_STORES = "do not restore from it; take another backup, and find out who else writes to the store"
-_OF_FILES = "do not restore from it; use a complete file from bao-backup download or from the server"
 
 
 class Readable(Protocol):
@@ -61,36 +58,31 @@ def read_small(store: Readable, key: str, longest: int) -> bytes:
     return bytes(body)
 
 
-def read_whole(
-    store: Readable,
-    stored: Stored,
-    context: RunContext,
-    seen: Callable[[bytes], None] | None = None,
-) -> Contents:
-    """Read and verify a whole object. Raises ArchiveError if it is not a complete snapshot.
+def fed_chunks(
+    store: Readable, stored: Stored, context: RunContext, reader: ArchiveReader, piece: int = 0
+) -> Iterator[bytes]:
+    """Yield each chunk after `reader` has taken it, in pieces of at most `piece` bytes unless that is 0."""
+    for chunk in store.get(stored.key, etag=stored.etag):
+        context.cancellation.raise_if_cancelled()
+        step = piece or len(chunk) or 1
+        for start in range(0, len(chunk), step):
+            part = chunk[start : start + step]
+            reader.feed(part)
+            yield part
+        context.reporter.progress(reader.size, stored.size)
 
-    `seen` gets each chunk.
+
+def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents:
+    """Read an object once, for a run that replaces or deletes it if it is wrong. Raises ArchiveError.
+
+    It gives no verdict on a backup: `reading.read_chunks` does.
     """
     reader = ArchiveReader()
-    with about_stored(store, stored.key):
-        for chunk in store.get(stored.key, etag=stored.etag):
-            context.cancellation.raise_if_cancelled()
-            reader.feed(chunk)
-            if seen is not None:
-                seen(chunk)
-            context.reporter.progress(reader.size, stored.size)
-        return reader.finish()
-
-
-@contextmanager
-def about_stored(store: Readable, key: str) -> Iterator[None]:
-    """Add the object's name to errors about an archive."""
     try:
-        yield
+        deque(fed_chunks(store, stored, context, reader), maxlen=0)
+        return reader.finish()
     except ArchiveError as error:
-        place = f"{store.location}/{key}" if store.location else key
-        hint = _OF_STORES if store.location else _OF_FILES
-        raise type(error)(f"prove {place}", error.why, hint=hint) from error
+        raise type(error)(f"prove {store.location}/{stored.key}", error.why, hint="run it again") from error
 
 
 def compare(receipt: Receipt, contents: Contents) -> None:

@@ -9,15 +9,18 @@ from typing import Any, NamedTuple
 from bao_backup.core.catalog.attestation import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
 from bao_backup.core.catalog.doubts import doubt_about
-from bao_backup.core.catalog.evidence import DrilledBackup, ReadBackup
+from bao_backup.core.catalog.evidence import DamagedBackup, DrilledBackup, ReadBackup
+from bao_backup.core.catalog.holds import RELEASES, Release
 from bao_backup.core.catalog.names import (
     KINDS_BY_NAME,
     AttestationName,
     attestation_key,
+    named_statements,
     parse_attestation_key,
 )
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.report import (
+    RECEIPT_ARCHIVED,
     REPORTED_KINDS,
     Finding,
     RejectedStatement,
@@ -27,13 +30,25 @@ from bao_backup.core.catalog.report import (
     recovery_time,
     totals,
 )
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.drill import DrillFailedError
+from bao_backup.core.errors.keys import ArchiveForgedError, RecordsUnreadableError
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.catalog.attestations import Statement, read_statement
 from bao_backup.flows.catalog.concurrent import concurrently
+from bao_backup.flows.catalog.holds.read import holds_of, read_release
 from bao_backup.flows.catalog.key_proof import read_opening
 from bao_backup.flows.catalog.read import Readable, read_receipt
 from bao_backup.flows.catalog.signatures import signer_of
+
+#: The check that finds each kind of damage. Any reading finds the others.
+_CHECK_OF_REASON = {
+    ArchiveForgedError.reason: AttestationKind.OPENED,
+    RecordsUnreadableError.reason: AttestationKind.OPENED,
+    DrillFailedError.reason: AttestationKind.DRILLED,
+}
+#: A statement with such an error does not count.
+_UNREADABLE = (VerificationError, ObjectNotFoundError, ObjectArchivedError)
 
 
 class _Judged(NamedTuple):
@@ -62,10 +77,13 @@ class ReportFlow:
 
     def make(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
         """Examine the backups below `prefix`, which are sorted, the newest first. Raises StorageError."""
-        by_key = {b.key: b for b in backups if b.taken >= self._since or any(self._statements(b))}
+        by_key = {
+            b.key: b for b in backups if b.taken >= self._since or b.damaged or any(self._statements(b))
+        }
         examined = concurrently(lambda key: self._examine(by_key[key]), list(by_key))
         reported = [backup for backup, _ in examined.values()]
         restore_points = [b.taken for b in reported if b.good and by_key[b.key].kind not in KINDS_BY_NAME]
+        releases, invalid = self._releases(prefix)
         return Report(
             location=self._store.location,
             prefix=prefix,
@@ -78,8 +96,22 @@ class ReportFlow:
             ),
             recovery_time=recovery_time(reported),
             backups=tuple(reported),
-            rejected=tuple(each for _, rejected in examined.values() for each in rejected),
+            rejected=(*(each for _, rejected in examined.values() for each in rejected), *invalid),
+            older=len(backups) - len(reported),
+            holds=tuple(hold for backup in backups for hold in holds_of(self._store, backup, self._now)),
+            releases=tuple(releases),
         )
+
+    def _releases(self, prefix: str) -> tuple[list[Release], list[RejectedStatement]]:
+        """What people accepted and unpinned, the newest first. It outlives backups, so it needs a LIST."""
+        releases, rejected = [], []
+        for name in reversed(named_statements((stored.key for stored in self._store.list(prefix)), RELEASES)):
+            if name.moment >= self._since and name.backup.rpartition("/")[0] == prefix:
+                try:
+                    releases.append(read_release(self._store, name, self._trusted))
+                except _UNREADABLE as error:
+                    rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+        return releases, rejected
 
     def _statements(self, backup: StoredBackup) -> Iterator[AttestationName]:
         """The statements about the backup since the beginning of the report's time."""
@@ -107,7 +139,9 @@ class ReportFlow:
             receipt = read_receipt(self._store, backup.key)
             if self._trusted:
                 signed_by = signer_of(self._store, receipt, self._trusted)
-        except (VerificationError, ObjectNotFoundError) as error:
+        except ObjectArchivedError:
+            return _Judged("it is recorded as damaged" if backup.damaged else RECEIPT_ARCHIVED)
+        except (ObjectNotFoundError, VerificationError) as error:
             return _Judged(error.why)
         doubt = doubt_about(backup, receipt, count_adopted=True)
         why = doubt.why if doubt else ""
@@ -127,8 +161,13 @@ class ReportFlow:
         for name in self._statements(backup):
             try:
                 findings.append(self._finding(name, receipt))
-            except (VerificationError, ObjectNotFoundError) as error:
+            except _UNREADABLE as error:
                 rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+        if damage := self._damage(backup):
+            why = why if damage.kind is AttestationKind.VERIFIED else "it is recorded as damaged"
+            known = any(each.kind is damage.kind and not each.passed for each in findings)
+            if damage.time >= self._since and not known:
+                findings.append(damage)
         reported = ReportedBackup(
             key=backup.key,
             taken=_time_of(backup, receipt),
@@ -138,8 +177,23 @@ class ReportFlow:
             why=why,
             signed_by=signed_by,
             findings=tuple(sorted(findings, key=lambda finding: finding.time)),
+            cluster_id=receipt.cluster.id if receipt else "",
+            locked_until=receipt.locked_until if receipt else None,
+            archived=backup.archived or why == RECEIPT_ARCHIVED,
         )
         return reported, tuple(rejected)
+
+    def _damage(self, backup: StoredBackup) -> Finding | None:
+        """The failed check behind the newest record of damage. Such a record counts without a signature."""
+        names = named_statements(backup.attestations, (AttestationKind.DAMAGED,))
+        if not backup.damaged or not names:
+            return None
+        try:
+            damaged = read_statement(self._store, names[-1], DamagedBackup).predicate
+        except _UNREADABLE:
+            return None  # the backup is still reported as damaged
+        kind = _CHECK_OF_REASON.get(damaged.reason, AttestationKind.VERIFIED)
+        return Finding(kind=kind, time=damaged.found, passed=False, message=damaged.message)
 
     def _finding(self, name: AttestationName, receipt: Receipt | None) -> Finding:
         """Read one statement. Raises VerificationError if it does not count."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
@@ -9,15 +10,23 @@ from bao_backup.core.catalog.attestation import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.evidence import ReadBackup
 from bao_backup.core.catalog.names import AttestationName
-from bao_backup.core.catalog.scrub import ScrubPlan
+from bao_backup.core.catalog.scrub import ScrubPlan, fits
 from bao_backup.core.errors.base import DeadlineError
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageKeyError,
+)
 from bao_backup.core.errors.verification import StoredDiffersError, VerificationError
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.attestations import read_statement
 from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
+
+#: Such backups are due again at each scrub. They cost nothing, or else they would take the whole budget.
+_REFUSED = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}
 
 
 class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -30,6 +39,8 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
     postponed: int
     #: How many of these were not read for longer than the policy allows, without damaged ones.
     overdue: int
+    #: The keys of due backups that were not read: they, or their receipts, are in an archive tier.
+    archived: tuple[str, ...] = ()
 
 
 def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
@@ -38,23 +49,28 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     Raises DeadlineError if there was no time for even one backup, InterruptedRunError after a signal.
     """
     read: list[VerifiedBackup] = []
-    seen: set[str] = set()
-    lost = {backup.key for backup in plan.chosen if backup.lost}
+    archived = list(plan.archived)
+    left, spent = deque((*plan.chosen, *plan.postponed)), 0
     try:
-        # Retention may delete a backup while others are read. It deletes the receipt first, so none is lost.
-        for verified in flow.verify_all(plan.chosen):
-            seen.add(verified.key)
-            if verified.reason != ObjectNotFoundError.reason or verified.key in lost:
+        while left and fits(left[0], spent, plan.max_bytes):
+            (verified,) = flow.verify_all([left[0]])
+            backup = left.popleft()
+            spent += 0 if verified.reason in _REFUSED else backup.size
+            if verified.reason == ObjectArchivedError.reason:
+                archived.append(backup)
+            # Retention may delete a backup meanwhile. It deletes the receipt first, so none is lost.
+            elif verified.reason != ObjectNotFoundError.reason or backup.lost:
                 read.append(verified)
     except DeadlineError:
         if not read:
             raise
-    left = [backup for backup in (*plan.chosen, *plan.postponed) if backup.key not in seen]
+    beyond_plan = max(len(plan.postponed) - len(left), 0)
     return ScrubOutcome(
         backups=tuple(read),
-        damaged=tuple(_still_damaged(backup.key) for backup in left if backup.damaged),
+        damaged=tuple(_still_damaged(backup.key) for backup in (*left, *archived) if backup.damaged),
         postponed=len(left),
-        overdue=plan.overdue,
+        overdue=max(plan.overdue - beyond_plan, 0),
+        archived=tuple(backup.key for backup in archived),
     )
 
 
@@ -86,7 +102,7 @@ def trusted_readings(
                 name = AttestationName(key, AttestationKind.VERIFIED, moment)
                 if moment <= now and read_statement(store, name, ReadBackup, trusted):
                     return moment
-            except (VerificationError, ObjectNotFoundError):
+            except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
                 continue
         return by_key[key].modified
 

@@ -7,13 +7,14 @@ not count as good until a later reading succeeds.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from enum import StrEnum
 
 from bao_backup import __version__
-from bao_backup.core.catalog.attestation import AttestationKind, Predicate, SigningKey
+from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.evidence import DamagedBackup, ReadBackup
-from bao_backup.core.catalog.names import attestation_key, receipt_key
+from bao_backup.core.catalog.names import named_statements, receipt_key
+from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.catalog.receipt import (
     Receipt,
     Verification,
@@ -21,14 +22,17 @@ from bao_backup.core.catalog.receipt import (
     encode_receipt,
     identity_of,
 )
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
-from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.errors.storage import ObjectExistsError, StorageError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
-from bao_backup.flows.catalog.attestations import attest
-from bao_backup.flows.catalog.read import compare, read_receipt, read_whole
+from bao_backup.flows.catalog.attestations import record_reading
+from bao_backup.flows.catalog.damage import WRONG_BYTES, clear_damage, still_bad
+from bao_backup.flows.catalog.read import compare, read_receipt
+from bao_backup.flows.catalog.reading import read_contents
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
@@ -92,90 +96,62 @@ class VerifyFlow:
         store: Store,
         context: RunContext,
         signing_key: SigningKey | None = None,
+        target: Target | None = None,
     ) -> None:
-        """`signing_key` signs what is written beside the backups."""
+        """`signing_key` signs what is written beside the backups. `target` is as in `Recorder`."""
         self._namespace = namespace
         self._name = name
         self._store = store
         self._context = context
         self._signing_key = signing_key
+        self._recorder = Recorder(target, lambda: signing_key)
 
     def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Yield a verdict for each backup, as `verdicts_of`."""
-        return verdicts_of(backups, lambda backup: self.verify(backup.key, damaged=backup.damaged))
+        return verdicts_of(backups, lambda backup: self.verify(backup.key, damaged=_has_damage(backup)))
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
         """Verify the stored bytes of `key` and its receipt. Write a receipt if there is none.
 
-        `damaged`: an earlier reading found it damaged. It counts as good again if it is whole now.
-
-        Raises ArchiveError or StoredDiffersError for a damaged backup. If it has a receipt,
-        it is marked as damaged then, so that it does not count as good, least of all for retention.
+        `damaged`: it is recorded as damaged. It counts as good again if its bytes were the reason, and are
+        whole now. Raises as `read_chunks`, and VerificationError for damage that bytes cannot rule out.
         """
-        self._context.reporter.report(f"reading {self._store.location}/{key}")
-        head = self._store.head(key)
-        receipt = self._receipt(key)
-        try:
-            contents = read_whole(self._store, head, self._context)
-            if receipt is not None:
-                compare(receipt, contents)
-        except VerificationError as error:
-            if receipt is not None:
-                self._mark(head, receipt, error)
-            raise
+        store = self._store
+        self._context.reporter.report(f"reading {store.location}/{key}")
+        head = store.head(key)
+        receipt = find_receipt(store, key)
+        source = SnapshotSource(store, head, self._context, receipt, self._recorder)
+        contents = read_contents(source)
+        if not is_backup_key(key):
+            note = "whole; another tool stored it, so it gets no receipt, and does not count as a backup"
+            return VerifiedBackup(
+                key=key,
+                verdict=VerifyVerdict.PROVEN,
+                size=contents.size,
+                sha256=contents.sha256,
+                message=note,
+            )
         if receipt is None:
-            self._adopt(key, contents)
-        elif damaged:
-            self._store.delete(attestation_key(key, AttestationKind.DAMAGED, head.modified))
+            source = replace(source, receipt=self._adopt(key, contents))
+        if damaged and (stays := clear_damage(source, *WRONG_BYTES)):
+            raise still_bad(source, stays)
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
             size=contents.size,
             sha256=contents.sha256,
-            message=self._record(key, contents),
+            message=self._record(head, contents),
         )
 
-    def _receipt(self, key: str) -> Receipt | None:
-        try:
-            return read_receipt(self._store, key)
-        except ObjectNotFoundError:
-            return None
-
-    def _mark(self, stored: Stored, receipt: Receipt, error: VerificationError) -> None:
-        """Write that this object is damaged. Another object under the same key is not concerned."""
-        damaged = DamagedBackup(
-            time=stored.modified,
-            found=self._context.clock.now(),
-            reason=error.reason,
-            message=error.message,
-            tool=_TOOL,
-        )
-        try:
-            self._attest(AttestationKind.DAMAGED, stored.key, receipt.sha256, damaged)
-        except ObjectExistsError:
-            return  # an earlier reading marked it
-        except StorageError as refused:
-            self._context.reporter.report(
-                f"{stored.key} still counts as good: it could not be marked as damaged: {refused.why}"
-            )
-        else:
-            self._context.reporter.report(f"{stored.key} is damaged, and does not count as good any more")
-
-    def _record(self, key: str, contents: Contents) -> str:
+    def _record(self, stored: Stored, contents: Contents) -> str:
         """Write when the backup was read. Returns why that failed; empty if it did not."""
-        read = ReadBackup(time=self._context.clock.now(), size=contents.size, tool=_TOOL)
         try:
-            self._attest(AttestationKind.VERIFIED, key, contents.sha256, read)
-        except ObjectExistsError:
-            return ""  # it was read twice within a second
+            record_reading(self._store, stored, contents.sha256, self._context.clock.now(), self._signing_key)
         except StorageError as error:
             return f"whole, but the time of this reading was not written: {error.why}"
         return ""
 
-    def _attest(self, kind: AttestationKind, key: str, sha256: str, predicate: Predicate) -> None:
-        attest(self._store, kind, key, sha256, predicate, self._signing_key)
-
-    def _adopt(self, key: str, contents: Contents) -> None:
+    def _adopt(self, key: str, contents: Contents) -> Receipt:
         proven = Verification(level=VerifyLevel.FULL, time=self._context.clock.now())
         cluster = identity_of(self._namespace, self._name, None)
         receipt = adopted_receipt(key, contents, cluster, proven, _TOOL)
@@ -183,3 +159,9 @@ class VerifyFlow:
             self._store.create(receipt_key(key), encode_receipt(receipt))
         except ObjectExistsError:
             compare(read_receipt(self._store, key), contents)
+        return receipt
+
+
+def _has_damage(backup: StoredBackup) -> bool:
+    """Whether a record of damage counts, or will count once the backup has a receipt again."""
+    return not backup.proven and bool(named_statements(backup.attestations, {AttestationKind.DAMAGED}))

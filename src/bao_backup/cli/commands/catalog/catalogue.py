@@ -1,7 +1,8 @@
-"""`list` and `show`: read the catalogue of backups from the store. They need no manager."""
+"""`bao-backup list`: reads the catalogue of backups from the store. It needs no manager."""
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
@@ -10,24 +11,24 @@ import click
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.cli.commands.barrier.key_generations import keys_in_words, list_keys
+from bao_backup.cli.commands.barrier.key_generations import list_keys
+from bao_backup.cli.commands.catalog.others import list_others
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.target import SelectedBackups, elsewhere, open_target, select_backups
+from bao_backup.cli.selection.target import (
+    describe_others,
+    elsewhere,
+    open_target,
+    select_backups,
+)
 from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import parse_attestation_key
-from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import Selection, of_one_slot
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bao_backup.core.text import age_in_words, count_in_words, duration_in_words, size_in_words, time_in_words
-from bao_backup.flows.catalog.key_proof import find_last_opening
-from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
 from bao_backup.flows.catalog.sharing import describe_sharing
-from bao_backup.flows.catalog.signatures import describe_previous, signer_of
 from bao_backup.terminal.output import (
     output_option,
     print_json,
@@ -37,14 +38,11 @@ from bao_backup.terminal.output import (
     write_out,
 )
 
-#: What the run checked in the store after the upload, for people.
-_CHECKED = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read again"}
-
 key_argument = click.argument("key")
 
 
 def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
-    """The most important fact about a backup. "proven", "pinned" and "shrunk" ones count.
+    """The most important fact about a backup. "proven", "pinned", "archived" and "shrunk" ones count.
 
     With `signed_only`, one without any signature is "unsigned". Signatures are not checked.
     """
@@ -56,6 +54,7 @@ def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) ->
         "misdated": backup.misdated,
         "unsigned": signed_only and not any(map(_is_signature, backup.attestations)),
         "shrunk": backup.shrunk,
+        "archived": backup.archived,
         "pinned": pinned,
     }
     return next((state for state, is_so in states.items() if is_so), "proven")
@@ -74,14 +73,7 @@ Examples:
   bao-backup list --target "s3://backups?endpoint=https://s3.example" \\
     --cluster default/vault --latest
 Credentials for --target come from the environment (AWS_ACCESS_KEY_ID, ...),
-or from a folder of files: --credentials.
-"""
-SHOW_EPILOG = """\b
-Examples:
-  bao-backup show --config clusters.yaml latest
-  bao-backup show --config clusters.yaml --output json \\
-    2026-11-22T02-00-00Z-5c7ad90e.snap
-  bao-backup show --target s3://backups --cluster default/vault latest
+or from a file or a folder: --credentials.
 """
 
 
@@ -102,7 +94,8 @@ class ListedBackup(NamedTuple):
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the newest N of each cluster.")
 @click.option("--latest", is_flag=True, help="Only the newest good backup of each cluster.")
 @click.option("--keys", is_flag=True, help="Show which unseal keys open each backup. Reads every receipt.")
-def list_command(
+@click.option("--others", is_flag=True, help="List the snapshots of other tools in the target instead.")
+def list_command(  # noqa: PLR0913 - one for each option
     *,
     source: ClusterSelection,
     output: str,
@@ -112,6 +105,7 @@ def list_command(
     limit: int | None,
     latest: bool,
     keys: bool,
+    others: bool,
 ) -> None:
     """List backups, newest first, with a single LIST of the cluster's folder or of the target."""
     if latest and state == "unproven":
@@ -123,7 +117,12 @@ def list_command(
         limit=limit,
         latest=latest,
     )
-    if all_clusters:
+    if others:
+        if keys or not selection.is_all:
+            why = "--others lists objects by name, and knows no time, class, state or keys"
+            raise ConfigurationError("select backups", why, hint="leave the other options out")
+        list_others(open_target(source), output)
+    elif all_clusters:
         if keys:
             hint = "name one with --cluster"
             raise ConfigurationError("select backups", "--keys works for one cluster only", hint=hint)
@@ -135,24 +134,29 @@ def list_command(
 
 
 def _list_one(source: ClusterSelection, selection: Selection, output: str) -> None:
-    selected = select_backups(source)
+    selected = select_backups(source, tiers=True)
     every = selected.backups()
     backups = selection.of(every)
     if sharing := describe_sharing(selected.store, of_one_slot(every)):
         print_message(f"warning: {sharing}")
+    if not every and (others := describe_others(selected.target)):
+        print_message(others)
     if output == "json":
         print_json(_as_json(selected.store.location, selected.prefix, backups, backups))
         return
     rows = _rows(backups, signed_only=bool(selected.trusted))
     print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL)
     print_message(f"{_count(backups)} in {selected.store.location}/{selected.prefix}, {_size(backups)}")
+    _tell_left_out(len(every) - len(backups))
+    if count := sum(backup.archived for backup in backups):
+        print_message(f"{count} archived: bao-backup download KEY prints the command that thaws one")
 
 
 def _list_all(source: ClusterSelection, selection: Selection, output: str) -> None:
     if source.target is not None and source.cluster is not None:
         why = "--cluster names one cluster, and --all-clusters means all"
         raise ConfigurationError("choose clusters", why, hint="leave one of them out")
-    target = open_target(source)
+    target = dataclasses.replace(open_target(source), tiers=True)
     found = target.clusters()
     listed = [
         ListedBackup(each.namespace, each.cluster, backup)
@@ -171,8 +175,17 @@ def _list_all(source: ClusterSelection, selection: Selection, output: str) -> No
         print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL)
         clusters = count_in_words(len({each[:2] for each in listed}), "cluster")
         print_message(f"{_count(backups)} of {clusters} in {target.location}, {_size(backups)}")
+        every = sum(len(each.backups) for each in found if each.path_prefix == target.path_prefix)
+        _tell_left_out(every - len(backups))
+    if not found and (others := describe_others(target)):
+        print_message(others)
     for other in elsewhere(target, found):
         print_message(f"there are more backups below {other}: list them with that as --target")
+
+
+def _tell_left_out(count: int) -> None:
+    if count:
+        print_message(f"the options leave out {count_in_words(count, 'backup')}")
 
 
 COLUMNS = ("TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY")
@@ -216,67 +229,6 @@ def _count(backups: Sequence[StoredBackup]) -> str:
 
 def _size(backups: Iterable[StoredBackup]) -> str:
     return size_in_words(sum(backup.size for backup in backups))
-
-
-@click.command("show", epilog=SHOW_EPILOG)
-@selection_options
-@output_option
-@key_argument
-def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
-    """Show the receipt of the backup KEY: a full key, its last part, its short id, or "latest"."""
-    selected = select_backups(source)
-    backup = selected.find(key)
-    if not backup.proven and not backup.damaged:
-        raise ObjectNotFoundError(
-            f"read the receipt of {backup.key}",
-            "the backup has no receipt, so it is unproven",
-            hint=f"bao-backup verify {backup.key.rpartition('/')[2]} verifies it and writes its receipt",
-        )
-    receipt = read_receipt(selected.store, backup.key)
-    if output == "json":
-        print_json(receipt)
-        return
-    last = find_last_opening(selected.store, selected.backups(), selected.trusted)
-    took = receipt.finished - receipt.started if receipt.started and receipt.finished else None
-    verified = receipt.verification
-    print_pairs(
-        (
-            ("key", receipt.key),
-            ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
-            ("sha256", receipt.sha256),
-            ("slot", time_in_words(receipt.slot)),
-            ("taken", time_in_words(receipt.taken)),
-            ("duration", duration_in_words(took) if took is not None else "-"),
-            ("trigger", receipt.trigger or "adopted"),
-            ("verified", f"{_CHECKED[verified.level]} at {time_in_words(verified.time)}"),
-            ("pinned until", _pinned(backup)),
-            ("locked until", time_in_words(receipt.locked_until) if receipt.locked_until else ""),
-            ("cluster", f"{receipt.cluster.namespace}/{receipt.cluster.name} {receipt.cluster.id}"),
-            ("server version", receipt.cluster.server_version),
-            ("written by", receipt.tool),
-            *_signature(selected, receipt),
-            ("generation", receipt.inventory.key_generation),
-            ("keys", keys_in_words(last, receipt.inventory.key_generation, datetime.now(UTC))),
-        )
-    )
-    write_out("")
-    print_contents(receipt.snapshot, receipt.inventory)
-
-
-def _pinned(backup: StoredBackup) -> str:
-    until = backup.pinned_until
-    return "" if until is None else "for ever" if until == FOREVER else time_in_words(until)
-
-
-def _signature(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[str, str]]:
-    """The trusted key that signed the receipt, and the backup before it; or why there is none."""
-    if not selected.trusted:
-        return
-    try:
-        yield "signed by", f"the trusted key {signer_of(selected.store, receipt, selected.trusted)}"
-        yield "backup before", describe_previous(selected.store, receipt, selected.trusted)
-    except VerificationError as error:
-        yield "signed by", f"no trusted key: {error.why}"
 
 
 def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:

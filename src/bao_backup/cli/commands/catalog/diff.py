@@ -6,12 +6,13 @@ import click
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.snapshot import NamedSnapshot, find_snapshots
+from bao_backup.cli.selection.snapshot import find_snapshots
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes
+from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.core.values import Value
-from bao_backup.flows.catalog.read import read_receipt, read_whole
+from bao_backup.flows.catalog.reading import read_contents
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import (
     output_option,
@@ -48,39 +49,50 @@ class _Side(Value, frozen=True, kw_only=True, omit_defaults=False):
 def diff_command(*, source: ClusterSelection, output: str, first: str, second: str, quiet: bool) -> None:
     """Show what changed from A to B: mounts, entries, seal, unseal keys, version.
 
-    A and B are files on this machine, or backups in the store: a key, or "latest". Of a backup in the store
-    only the receipt is read. No unseal key is needed. `secrets diff` compares single secrets with their keys.
+    A and B are files on this machine, or backups in the store: a key, or "latest". Of a backup with a
+    receipt, only that is read. No unseal key is needed. `secrets diff` compares single secrets.
     """
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
-        before, after = (_read(found, context) for found in find_snapshots((first, second), source))
+        sources = [found.source(context) for found in find_snapshots((first, second), source)]
+        before, after = map(_read, sources)
+    if unread := dict.fromkeys(each.stored.key.rpartition("/")[2] for each in sources if each.receipt):
+        print_message(f"only the receipt of {' and '.join(unread)} is read: bao-backup verify reads a backup")
     changes = area_changes(before.inventory, after.inventory)
+    parts = part_changes(before.inventory, after.inventory)
     if output == "json":
-        print_json({"before": before, "after": after, "areas": changes})
+        print_json({"before": before, "after": after, "areas": changes, "parts": parts})
         return
     names, *facts = zip(("", *_FACTS), _facts(before), _facts(after), strict=True)
     differing = [fact for fact in facts if fact[1] != fact[2]]
-    if not differing and not changes:
+    if not differing and not changes and not parts:
         write_out("no difference")
         return
     print_table(("", "A", "B"), [names, *differing])
-    if changes:
+    if changes or parts:
         write_out("")
         print_table(
             ("AREA", "ENTRIES", "CHANGE", "SIZE"),
-            [_row(change) for change in changes],
+            [_row(change) for change in sorted((*changes, *parts), key=lambda change: change.name)],
             right=("ENTRIES", "CHANGE", "SIZE"),
         )
     print_message(f"{count_in_words(len(changes), 'area')} changed")
+    for side in (before, after):
+        if not side.inventory.complete:
+            print_message(f"warning: {side.name} has records of an unknown form, which are not counted")
+        elif side.inventory.parts is None:
+            print_message(f"{side.name} has no counts of KV 2 values and of mounts in namespaces")
 
 
-def _read(found: NamedSnapshot, context: RunContext) -> _Side:
-    """The inventory of a stored backup from its receipt, that of a file from the file itself."""
-    if found.selected is None:
-        contents = read_whole(found.store, found.stored, context)
-        return _Side(name=found.name, snapshot=contents.meta, inventory=contents.inventory)
-    receipt = read_receipt(found.store, found.stored.key)
-    return _Side(name=receipt.key, snapshot=receipt.snapshot, inventory=receipt.inventory)
+def _read(source: SnapshotSource) -> _Side:
+    """The inventory from the receipt. A snapshot without one is read."""
+    receipt = source.receipt
+    if receipt is not None:
+        if receipt.size != source.stored.size:
+            print_message(f"warning: {receipt.key} has another size than its receipt: run bao-backup verify")
+        return _Side(name=receipt.key, snapshot=receipt.snapshot, inventory=receipt.inventory)
+    contents = read_contents(source)
+    return _Side(name=source.stored.key, snapshot=contents.meta, inventory=contents.inventory)
 
 
 _FACTS = ("raft index", "servers", "newest version", "seal", "key generation", "barrier key term", "entries")

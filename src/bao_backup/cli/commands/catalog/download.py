@@ -12,9 +12,9 @@ from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.text import size_in_words
-from bao_backup.flows.catalog.download import download
+from bao_backup.flows.catalog.download import download, download_unverified
 from bao_backup.flows.run_context import RunContext
-from bao_backup.terminal.output import quiet_option, write_out
+from bao_backup.terminal.output import output_option, print_result, quiet_option
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.wiring import stopped_by_signals
 
@@ -34,6 +34,10 @@ Examples:
 @key_argument
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--overwrite", is_flag=True, help="Replace FILE if it exists.")
+@click.option(
+    "--unverified", is_flag=True, help="Copy the bytes without any check: for an encoded or damaged snapshot."
+)
+@output_option
 @quiet_option
 def download_command(
     *,
@@ -41,6 +45,8 @@ def download_command(
     key: str,
     file: Path,
     overwrite: bool,
+    unverified: bool,
+    output: str,
     quiet: bool,
 ) -> None:
     """Download the backup KEY (or "latest") into FILE. Only its owner may read FILE.
@@ -48,10 +54,22 @@ def download_command(
     FILE appears only after the whole backup is verified.
     """
     check_new_file(file, overwrite=overwrite, option="--overwrite")
-    selected = select_backups(source)
-    backup = selected.find(key)
+    selected = select_backups(source, key=key)
+    key = selected.find_readable(key).key
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
         with new_file(file, overwrite=overwrite) as (out, _):
-            contents = download(selected.store, backup.key, out.write, context)
-    write_out(f"{file}\n{size_in_words(contents.size)}, sha256 {contents.sha256}, proven")
+            if unverified:
+                size = download_unverified(selected.store, key, out.write, context)
+                sha256, summary = None, "not checked"
+            else:
+                contents = download(selected.store, key, out.write, context, selected.recorder)
+                size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, proven"
+    fields = {
+        "key": key,
+        "file": click.format_filename(file),
+        "size": size,
+        "sha256": sha256,
+        "verified": not unverified,
+    }
+    print_result(output, f"{file}\n{size_in_words(size)}, {summary}", fields)

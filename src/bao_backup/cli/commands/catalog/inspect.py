@@ -6,13 +6,15 @@ from contextlib import ExitStack
 
 import click
 
+from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.catalogue import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.snapshot import find_snapshot
-from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.text import size_in_words
+from bao_backup.flows.catalog.reading import read_contents
+from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.key_list import KeyList
 from bao_backup.terminal.output import output_option, print_json, print_pairs, quiet_option, write_out
 from bao_backup.terminal.progress import reporter_for
@@ -65,13 +67,5 @@ def inspect_command(
 
 def _prove(reader: ArchiveReader, what: str, source: ClusterSelection, *, quiet: bool) -> Contents:
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
-        found = find_snapshot(what, source)
-        try:
-            for chunk in found.store.get(found.stored.key, etag=found.stored.etag):
-                stop.raise_if_cancelled()
-                reader.feed(chunk)
-                reporter.progress(reader.size, found.stored.size)
-            return reader.finish()
-        except ArchiveError as error:
-            hint = "the snapshot is damaged or incomplete: do not restore from it"
-            raise type(error)(f"inspect {what}", error.why, hint=hint, details=error.details) from error
+        context = RunContext(SystemClock(), stop, reporter)
+        return read_contents(find_snapshot(what, source).source(context), reader)

@@ -11,14 +11,18 @@ from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.catalog.backups import FOREVER
-from bao_backup.core.catalog.names import parse_attestation_key
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
+from bao_backup.core.catalog.holds import Pin
 from bao_backup.core.catalog.selection import parse_future
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.text import time_in_words
-from bao_backup.flows.catalog.pins import pin_backup
-from bao_backup.terminal.output import write_out
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.flows.catalog.holds.exemption import end_exemption, exempt_pinned
+from bao_backup.flows.catalog.holds.pins import pin_backup
+from bao_backup.flows.catalog.holds.release import release
+from bao_backup.terminal.output import output_option, print_message, print_result
 
 PIN_EPILOG = """\b
 Examples:
@@ -27,44 +31,61 @@ Examples:
 """
 UNPIN_EPILOG = """\b
 Examples:
-  bao-backup unpin --config clusters.yaml 5c7ad90e
+  bao-backup unpin --config clusters.yaml 5c7ad90e --reason "migration done"
 """
+
+reason_option = click.option(
+    "--reason", default="", metavar="TEXT", help="The reason, for other people: show and report print it."
+)
 
 
 @click.command("pin", epilog=PIN_EPILOG)
 @selection_options
 @key_argument
 @click.option("--until", metavar="TIME", help="Date, time, or duration from now (90d). Default: for ever.")
-@click.option("--reason", default="", metavar="TEXT", help="The reason, for other people.")
-def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason: str) -> None:
+@reason_option
+@output_option
+def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason: str, output: str) -> None:
     """Protect the backup KEY from retention.
 
-    This writes a small object beside the backup, and does not change the backup itself. A pin does not stop
-    people who may delete objects in the store. An object lock does.
+    This writes a small object beside the backup. It also exempts the backup from the store's lifecycle rules,
+    or warns that it cannot. A pin does not stop people who may delete objects. An object lock does.
     """
     now = datetime.now(UTC)
     end = FOREVER if until is None else parse_future(until, now)
     selected = select_backups(source)
     backup = selected.find(key)
-    pin = {"pinned": 1, "key": backup.key, "time": now, "by": current_user(), "reason": one_line(reason)}
+    pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
     pin_backup(selected.store, backup, end, msgspec.json.encode(pin) + b"\n")
-    write_out(f"{backup.key}\npinned {_until(end)}")
+    if warning := exempt_pinned(selected.store, selected.target.target, backup, end):
+        print_message(f"warning: {warning}")
+    print_result(output, f"{backup.key}\npinned {_until(end)}", {"key": backup.key, "pinnedUntil": end})
 
 
 @click.command("unpin", epilog=UNPIN_EPILOG)
 @selection_options
 @key_argument
-def unpin_command(*, source: ClusterSelection, key: str) -> None:
-    """Let retention delete the backup KEY again."""
+@reason_option
+@output_option
+def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
+    """Let retention delete the backup KEY again. The next copy repeats this in the secondary target."""
     selected = select_backups(source)
     backup = selected.find(key)
-    names = ((name, parse_attestation_key(name)) for name in backup.attestations)
-    pins = [name for name, parsed in names if parsed is not None and parsed.what == "pinned"]
-    if not pins:
+    if backup.pinned_until is None:
         raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned")
-    for pin in pins:
-        selected.store.delete(pin)
-    write_out(f"{backup.key}\nnot pinned any more")
+    if warning := end_exemption(selected.store, selected.target.target, backup):
+        print_message(f"warning: {warning}")
+    end_hold(selected, backup, AttestationKind.UNPINNED, reason)
+    print_result(output, f"{backup.key}\nnot pinned any more", {"key": backup.key, "pinnedUntil": None})
+
+
+def end_hold(selected: SelectedBackups, backup: StoredBackup, kind: AttestationKind, reason: str) -> None:
+    """Accept or unpin the backup in the name of this user."""
+    now, key = datetime.now(UTC), selected.signing_key
+    if warning := release(
+        selected.store, backup, kind, by=current_user(), reason=one_line(reason), now=now, signing_key=key
+    ):
+        print_message(f"warning: {warning}")
 
 
 def _until(end: datetime) -> str:

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 
 import click
 
-from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.report import Finding, Report, ReportedBackup
+from bao_backup.core.catalog.report import Finding, RecoveryPoint, Report, ReportedBackup
 from bao_backup.core.catalog.selection import parse_moment
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.text import count_in_words, duration_in_words, size_in_words, time_in_words
 from bao_backup.flows.catalog.report import ReportFlow
-from bao_backup.terminal.output import print_json, print_pairs, print_table, write_out
+from bao_backup.terminal.output import print_json, print_message, print_pairs, print_table, write_out
 
 EPILOG = """\b
 Examples:
@@ -60,7 +61,7 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> None
     begin = parse_moment(since, now)
     if begin >= now:
         raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
-    selected = select_backups(source)
+    selected = select_backups(source, tiers=True)
     report = ReportFlow(selected.store, selected.trusted, begin, now).make(
         selected.prefix, selected.backups()
     )
@@ -69,7 +70,9 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> None
     elif output == "html":
         from bao_backup.cli.commands.catalog.report_page import format_page
 
-        write_out(format_page(report))
+        config = source.config if source.target is None else None
+        with open_document(config, source.cluster) if config else nullcontext() as document:
+            write_out(format_page(report, document))
     else:
         _print(report)
 
@@ -89,14 +92,49 @@ def summary(report: Report) -> Iterator[tuple[str, str]]:
     else:
         longest, last = _seconds(point.seconds), _seconds(point.since_last_seconds)
         between = f"{time_in_words(point.start)} to {time_in_words(point.end)}"
-        yield "RPO", f"{longest}, the longest time without a new backup ({between})"
+        partly = " in the covered time only" if point.uncovered_seconds else ""
+        yield "RPO", f"{longest}{partly}, the longest time without a new backup ({between})"
+        yield "covered", _covered(report, point)
         yield "last backup", f"{last} ago"
     if time is None:
         yield "RTO", "not measured: no drill passed"
     else:
         yield "RTO", f"{_seconds(time.seconds)}, in the drill of {time_in_words(time.time)} ({time.level})"
+    if len(ids := sorted({each.cluster_id for each in report.backups} - {""})) > 1:
+        yield "clusters", f"the backups of {len(ids)} cluster ids are counted together: {', '.join(ids)}"
+    if report.older:
+        yield (
+            "not listed",
+            f"{count_in_words(report.older, 'backup')} taken and last checked before this time",
+        )
+    if locked := sum(bool(each.locked_until and each.locked_until > report.until) for each in report.backups):
+        yield "locked", f"{count_in_words(locked, 'backup')} with an object lock"
+    if archived := sum(each.archived for each in report.backups):
+        unknown = sum(each.unknown for each in report.backups)
+        uncounted = f"; {unknown} with an archived receipt, which the RPO leaves out" if unknown else ""
+        yield "archived", f"{count_in_words(archived, 'backup')}, not readable before a thaw{uncounted}"
     keys = ", ".join(report.trusted_keys)
     yield "signatures", f"checked with the trusted keys {keys}" if keys else UNCHECKED
+
+
+def _covered(report: Report, point: RecoveryPoint) -> str:
+    if not point.uncovered_seconds:
+        return "the whole time"
+    covered = duration_in_words(report.until - point.covered_since)
+    return (
+        f"only the last {covered}, from the oldest good backup ({time_in_words(point.covered_since)}); "
+        f"the store has no backup before it, for the first {_seconds(point.uncovered_seconds)}"
+    )
+
+
+def further_tables(report: Report) -> Iterator[tuple[str, tuple[str, ...], list[tuple[str, ...]]]]:
+    """Title, columns and rows of the tables after the backups. The last column is a text."""
+    holds = [(each.kind, each.backup, each.words) for each in report.holds]
+    yield "What holds retention back", ("Hold", "Backup", "Who and why"), list(holds)
+    releases = [(each.kind, each.backup, each.words) for each in report.releases]
+    yield "Accepted and unpinned", ("Released", "Backup", "Who and why"), list(releases)
+    rejected = [(each.key, each.why) for each in report.rejected]
+    yield "Statements that do not count", ("Statement that does not count", "Why"), list(rejected)
 
 
 def cells(backup: ReportedBackup) -> tuple[str, ...]:
@@ -105,11 +143,11 @@ def cells(backup: ReportedBackup) -> tuple[str, ...]:
     return (
         time_in_words(backup.taken),
         size_in_words(backup.size),
-        "yes" if backup.good else "no",
+        "yes" if backup.good else "unknown" if backup.unknown else "no",
         backup.signed_by or "-",
         *(_last(backup, kind) for kind in ("verified", "opened", "drilled")),
         backup.key,
-        "; ".join(filter(None, [backup.why, *failures])),
+        "; ".join(filter(None, [backup.why or "archived" * backup.archived, *failures])),
     )
 
 
@@ -143,10 +181,8 @@ def _print(report: Report) -> None:
         text="WHY",
         optional=("SIZE", "SIGNED BY"),
     )
-    if report.rejected:
-        write_out("")
-        print_table(
-            ("STATEMENT THAT DOES NOT COUNT", "WHY"),
-            [(each.key, each.why) for each in report.rejected],
-            text="WHY",
-        )
+    for _, columns, rows in further_tables(report):
+        if rows:
+            write_out("")
+            print_table([column.upper() for column in columns], rows, text=columns[-1].upper())
+    print_message(LIMITS)

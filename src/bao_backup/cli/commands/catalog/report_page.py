@@ -3,46 +3,34 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
-from html import escape
+from collections.abc import Iterable
+from datetime import datetime
+from typing import NamedTuple
 
-from bao_backup import __version__
-from bao_backup.cli.commands.catalog.report import LIMITS, cells, finding_in_words, summary
-from bao_backup.core.catalog.report import Report
-from bao_backup.core.errors.base import one_line
+from bao_backup.cli.commands.catalog.report import LIMITS, cells, finding_in_words, further_tables, summary
+from bao_backup.core.catalog.report import REPORTED_KINDS, Report
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.health.objectives import verdict_of
 from bao_backup.core.text import time_in_words
+from bao_backup.pages.charts import share
+from bao_backup.pages.rendering import render
 
-#: Keys and digests, which may break anywhere. Other words stay whole.
-_LONG = re.compile(r"\S{20}")
-_STYLE = """
-body { font: 15px/1.5 system-ui, sans-serif; margin: 2rem auto; max-width: 80rem; padding: 0 1rem; }
-table { border-collapse: collapse; margin: 1rem 0; width: 100%; }
-th, td { border-bottom: 1px solid #ccc; padding: .3rem .6rem; text-align: left; vertical-align: top; }
-.long { min-width: 12rem; overflow-wrap: anywhere; }
-.no, .failed { color: #b00020; font-weight: 600; }
-@media print { body { font-size: 10px; margin: 0; max-width: none; } }
-"""
-_PAGE = """<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<meta name="viewport" content="width=device-width">
-<title>{title}</title>
-<style>{style}</style>
-</head>
-<body>
-<h1>{title}</h1>
-{body}
-<p>{limits}</p>
-<p>Written by bao-backup {version}.</p>
-</body>
-</html>"""
+_BACKUPS = ("Taken", "Size", "Good", "Signed by", "Verified", "Opened", "Drilled", "Key", "SHA-256", "Why")
+_CHECKS = ("Time", "Check", "Result", "Server", "Signed by", "Backup", "Message")
 
 
-def format_page(report: Report) -> str:
-    """The report as HTML. Every text from the store is escaped."""
-    findings = [
+class _Mark(NamedTuple):
+    time: datetime
+    passed: bool
+    #: In percent of the report's time.
+    place: float
+
+
+def format_page(report: Report, document: OpenBaoCluster | None) -> str:
+    """The report as HTML. The objectives are those of the document."""
+    checks = [(backup, finding) for backup in report.backups for finding in backup.findings]
+    backup_rows = [(*row[:-1], each.sha256, row[-1]) for each in report.backups for row in [cells(each)]]
+    check_rows = [
         (
             time_in_words(finding.time),
             finding.kind,
@@ -52,54 +40,39 @@ def format_page(report: Report) -> str:
             backup.key,
             finding.message,
         )
-        for backup in report.backups
-        for finding in backup.findings
+        for backup, finding in checks
     ]
-    parts = [
-        _pairs(summary(report)),
-        _section(
-            "Backups",
-            ("Taken", "Size", "Good", "Signed by", "Verified", "Opened", "Drilled", "Key and SHA-256", "Why"),
-            [
-                (*row[:-2], f"{row[-2]} {backup.sha256}", row[-1])
-                for backup in report.backups
-                for row in [cells(backup)]
-            ],
-        ),
-        _section("Checks", ("Time", "Check", "Result", "Server", "Signed by", "Backup", "Message"), findings),
-        _section(
-            "Statements that do not count",
-            ("Statement", "Why"),
-            [(each.key, each.why) for each in report.rejected],
-        ),
-    ]
-    title = _text(f"Backups of {report.prefix}")
-    return _PAGE.format(
-        title=title, style=_STYLE, body="\n".join(parts), limits=_text(LIMITS), version=__version__
+    lanes = {
+        "Taken": _marks(report, ((each.taken, each.good) for each in report.backups if not each.unknown))
+    }
+    for kind in REPORTED_KINDS:
+        lanes[kind.capitalize()] = _marks(report, ((f.time, f.passed) for _, f in checks if f.kind is kind))
+    point = report.recovery_point
+    return render(
+        "report.html",
+        report=report,
+        verdict=verdict_of(report, document),
+        lanes=lanes,
+        gap=point and [share(report.since, each, report.until) for each in (point.start, point.end)],
+        summary=summary(report),
+        tables=[
+            ("Backups", _BACKUPS, _BACKUPS.index("Key"), backup_rows),
+            ("Checks", _CHECKS, _CHECKS.index("Backup"), check_rows),
+            *((title, columns, len(columns), rows) for title, columns, rows in further_tables(report)),
+        ],
+        is_bad=_is_bad,
+        limits=LIMITS,
     )
 
 
-def _section(title: str, columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """A table with its title, or a sentence that there is nothing."""
-    return f"<h2>{_text(title)}</h2>\n" + (_table(columns, rows) if rows else "<p>None.</p>")
+def _marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_Mark]:
+    """The marks of one lane. Failures come last, so that nothing is drawn over them."""
+    return [
+        _Mark(time, passed, share(report.since, time, report.until))
+        for time, passed in sorted(results, key=lambda each: not each[1])
+        if time >= report.since
+    ]
 
 
-def _pairs(pairs: Iterable[tuple[str, str]]) -> str:
-    """A table of names and values."""
-    rows = (f"<tr><th>{_text(name)}</th><td>{_text(value)}</td></tr>" for name, value in pairs)
-    return "<table>\n{}\n</table>".format("\n".join(rows))
-
-
-def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    head = "".join(f"<th>{_text(column)}</th>" for column in columns)
-    body = "\n".join(f"<tr>{''.join(map(_cell, row))}</tr>" for row in rows)
-    return f"<table>\n<tr>{head}</tr>\n{body}\n</table>"
-
-
-def _cell(text: str) -> str:
-    name = text if text in {"no", "failed"} else "long" if _LONG.search(text) else ""
-    return f'<td class="{name}">{_text(text)}</td>' if name else f"<td>{_text(text)}</td>"
-
-
-def _text(text: str) -> str:
-    return escape(one_line(text))
+def _is_bad(cell: str) -> bool:
+    return cell == "no" or re.fullmatch(r"([\d-]+ )?failed", cell) is not None

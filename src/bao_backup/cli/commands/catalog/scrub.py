@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
-from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.catalog.verify import result_of_verdicts
+from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.target import SelectedBackups, select_backups
+from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import seconds_of
-from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, ScrubPolicy, last_read, plan_scrub
-from bao_backup.core.run.outcome import Result
+from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, ScrubPolicy, last_read
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words
-from bao_backup.executor.backup import hold_own_claim
-from bao_backup.executor.result_file import failure_left_in, leave_result
-from bao_backup.flows.catalog.scrub import ScrubOutcome, scrub, trusted_readings
-from bao_backup.flows.catalog.verify import VerifyFlow, VerifyVerdict
-from bao_backup.flows.run_context import RunContext
+from bao_backup.executor.tasks.frame import plan_task, run_task
+from bao_backup.executor.tasks.scrub import ScrubOrder, summary_of
+from bao_backup.executor.tasks.table import SCRUB
+from bao_backup.flows.catalog.scrub import ScrubOutcome
 from bao_backup.terminal.output import (
     output_option,
     print_json,
@@ -28,8 +25,7 @@ from bao_backup.terminal.output import (
     quiet_option,
     result_option,
 )
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.terminal.progress import LogReporter, reporter_for
 
 EPILOG = """\b
 Examples:
@@ -63,6 +59,7 @@ when its bytes are wrong.
 @click.option("--dry-run", is_flag=True, help="Print which backups are due, and read none.")
 @result_option
 @quiet_option
+@announced("scrub")
 def scrub_command(
     *,
     source: ClusterSelection,
@@ -79,55 +76,22 @@ def scrub_command(
     The time of each reading is written beside the backup. A damaged backup does not count as good any more:
     not as "latest", and not for retention.
     """
-    hold_own_claim()
-    clock = SystemClock()
-    started = clock.now()
-    with failure_left_in(result, started):
-        seconds = seconds_of(timeout)
-        selected = select_backups(source)
-        backups = selected.backups()
-        known = trusted_readings(selected.store, backups, selected.trusted, started)
-        plan = plan_scrub(backups, ScrubPolicy(every_days=every_days, max_bytes=max_bytes), started, known)
-        if dry_run:
-            _show_plan(plan, output, started)
-            return 0
-        with stopped_by_signals(seconds) as stop, reporter_for(quiet=quiet) as reporter:
-            outcome = scrub(_flow(selected, RunContext(clock, stop, reporter)), plan)
+
+    def load() -> ScrubOrder:
+        return ScrubOrder(
+            select_backups(source, tiers=True), ScrubPolicy(every_days=every_days, max_bytes=max_bytes)
+        )
+
+    if dry_run:
+        _show_plan(plan_task(SCRUB, load, result, LogReporter(quiet=quiet)), output, datetime.now(UTC))
+        return 0
+    with reporter_for(quiet=quiet) as reporter:
+        outcome, done = run_task(
+            SCRUB, load, seconds=lambda: seconds_of(timeout), result_file=result, reporter=reporter
+        )
+    announce(done)
     _show(outcome, output, quiet=quiet)
-    done = result_of(outcome, started, clock.now())
-    if result is not None:
-        leave_result(result, done)
     return done.exit_code
-
-
-def _flow(selected: SelectedBackups, context: RunContext) -> VerifyFlow:
-    return VerifyFlow(selected.namespace, selected.name, selected.store, context, selected.signing_key)
-
-
-def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
-    """The result for a manager: the first backup that failed, or how much was read."""
-    warnings = []
-    if outcome.overdue:
-        late = count_in_words(outcome.overdue, "backup")
-        warnings.append(f"{late} not read in time: raise maxBytesPerRun, or scrub more often")
-    return result_of_verdicts(
-        (*outcome.backups, *outcome.damaged),
-        reason="BackupsVerified",
-        message=_summary(outcome),
-        started=started,
-        finished=finished,
-        warnings=warnings,
-    )
-
-
-def _summary(outcome: ScrubOutcome) -> str:
-    size = size_in_words(sum(each.size for each in outcome.backups))
-    whole = sum(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)
-    return f"{count_in_words(len(outcome.backups), 'backup')} read ({size}), {whole} whole; {_later(outcome)}"
-
-
-def _later(outcome: ScrubOutcome) -> str:
-    return f"{outcome.postponed} due later, {outcome.overdue} of them too late"
 
 
 def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
@@ -137,15 +101,16 @@ def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
         rows = [
             (each.verdict, size_in_words(each.size) if each.size else "-", each.key, each.message)
             for each in (*outcome.backups, *outcome.damaged)
-        ]
+        ] + [("Archived", "-", key, "not checked: thaw it first") for key in outcome.archived]
         print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
     if not quiet:
-        print_message(_summary(outcome))
+        print_message(summary_of(outcome))
 
 
 def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     if output == "json":
-        print_json({"due": plan.chosen, "postponed": plan.postponed, "overdue": plan.overdue})
+        archived = {"archived": plan.archived} if plan.archived else {}
+        print_json({"due": plan.chosen, "postponed": plan.postponed, "overdue": plan.overdue, **archived})
         return
     rows = [
         (size_in_words(backup.size), age_in_words(last_read(backup, now), now), backup.key)
@@ -154,4 +119,5 @@ def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     print_table(("SIZE", "LAST READ", "KEY"), rows, right=("SIZE",))
     size = size_in_words(sum(backup.size for backup in plan.chosen))
     chosen = count_in_words(len(plan.chosen), "backup")
-    print_message(f"{chosen} to read ({size}), {len(plan.postponed)} later; a dry run reads none")
+    left = f"{len(plan.postponed)} later" + (f", {len(plan.archived)} archived" if plan.archived else "")
+    print_message(f"{chosen} to read ({size}), {left}; a dry run reads none")

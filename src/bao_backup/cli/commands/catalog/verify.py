@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from datetime import datetime
+from collections.abc import Sequence
 
 import click
 
@@ -13,11 +12,11 @@ from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.selection import Selection
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.text import size_in_words
+from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table, quiet_option
@@ -31,8 +30,9 @@ Examples:
   bao-backup verify --target s3://backups --cluster default/vault --all \\
     --since 168h
 The exit code is that of the first backup that failed: 6 when its bytes are
-wrong. --all fails with 5 when there is no backup.
+wrong. --all fails with 5 when the cluster has no backup at all.
 """
+_NOT_CHECKED = "Not checked"
 
 
 @click.command("verify", epilog=EPILOG)
@@ -70,60 +70,31 @@ def verify_command(
     if key is not None and not selection.is_all:
         why = "--since, --until and --class need --all or --unproven, and cannot select a KEY"
         raise ConfigurationError("choose what to verify", why, hint="leave them out")
-    selected = select_backups(source)
+    selected = select_backups(source, key=key or "")
     if key is not None:
-        backups = [selected.find(key)]
+        backups = [selected.find_readable(key)]
     else:
-        backups = [b for b in selection.of(selected.backups()) if everything or not b.proven]
-        if everything and not backups:
+        stored = selected.backups()
+        backups = [b for b in selection.of(stored) if everything or not b.proven]
+        if everything and not stored:
             doing = f"verify {selected.store.location}/{selected.prefix}"
-            hint = "correct the target, the cluster or the times; a cluster without backups needs one"
+            hint = "correct the target or the cluster; a cluster without backups needs one"
             raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
+        if everything and not backups and not quiet:
+            print_message(f"no backup matches the selection; the cluster has {len(stored)}")
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
-        flow = VerifyFlow(selected.namespace, selected.name, selected.store, context, selected.signing_key)
+        flow = VerifyFlow(
+            selected.namespace,
+            selected.name,
+            selected.store,
+            context,
+            selected.signing_key,
+            selected.target.target,
+        )
         collected = collect_verdicts(flow.verify_all(backups))
     possible = (VerifyVerdict.PROVEN, VerifyVerdict.ADOPTED, VerifyVerdict.FAILED)
     return print_verdicts(*collected, possible, output=output, quiet=quiet)
-
-
-def collect_verdicts(
-    verdicts: Iterable[VerifiedBackup],
-) -> tuple[list[VerifiedBackup], InterruptedRunError | None]:
-    """All verdicts. After a signal, those until then, and the error."""
-    verified: list[VerifiedBackup] = []
-    try:
-        verified.extend(verdicts)
-    except InterruptedRunError as error:
-        return verified, error
-    return verified, None
-
-
-def result_of_verdicts(
-    verified: Sequence[VerifiedBackup],
-    *,
-    reason: str,
-    message: str,
-    started: datetime,
-    finished: datetime,
-    warnings: Sequence[str] = (),
-) -> Result:
-    """The result for a manager: the first backup that failed, or else this reason and message."""
-    bad = [each for each in verified if each.verdict is VerifyVerdict.FAILED]
-    first = bad[0] if bad else None
-    others = f"; {len(bad) - 1} more failed" if len(bad) > 1 else ""
-    own = [f"{each.key}: {each.message}" for each in verified if each.message and each != first]
-    return Result(
-        outcome=Outcome.FAILED if first else Outcome.SUCCEEDED,
-        reason=first.reason if first else reason,
-        message=f"{first.key}: {first.message}{others}" if first else message,
-        exit_code=first.exit_code if first else 0,
-        key=first.key if first else "",
-        size=sum(each.size for each in verified),
-        started=started,
-        finished=finished,
-        warnings=(*own, *warnings),
-    )
 
 
 def print_verdicts(
@@ -138,14 +109,21 @@ def print_verdicts(
 
     Returns the exit code of the first failure, or raises `interrupted`.
     """
+
+    def word(each: VerifiedBackup) -> str:
+        # A copy that was not made has failed, whatever the reason.
+        unchecked = each.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in possible
+        return _NOT_CHECKED if unchecked else each.verdict
+
     if output == "json":
         print_json(verified)
     else:
-        rows = [(v.verdict, size_in_words(v.size) if v.size else "-", v.key, v.message) for v in verified]
+        rows = [(word(v), size_in_words(v.size) if v.size else "-", v.key, v.message) for v in verified]
         print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
     if not quiet:
-        counts = Counter(v.verdict for v in verified)
-        print_message(", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in possible))
+        counts = Counter(map(word, verified))
+        words = (*possible, _NOT_CHECKED) if counts[_NOT_CHECKED] else possible
+        print_message(", ".join(f"{counts[each]} {each.lower()}" for each in words))
     if interrupted is not None:
         raise interrupted
     return next((v.exit_code for v in verified if v.verdict is VerifyVerdict.FAILED), 0)

@@ -1,0 +1,141 @@
+"""`bao-backup show`: the receipt of one backup, and what holds it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+
+import click
+import msgspec
+
+from bao_backup.cli.commands.barrier.key_generations import keys_in_words
+from bao_backup.cli.commands.catalog.catalogue import key_argument, print_contents
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.target import (
+    SelectedBackups,
+    select_backups,
+)
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
+from bao_backup.core.catalog.holds import RELEASES, Hold, HoldKind, Release
+from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
+from bao_backup.flows.catalog.holds.read import holds_of, read_release
+from bao_backup.flows.catalog.key_proof import find_last_opening
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.catalog.signatures import describe_previous, signer_of
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_pairs,
+    write_out,
+)
+
+#: What the run checked in the store after the upload, for people.
+_CHECKED = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read again"}
+
+SHOW_EPILOG = """\b
+Examples:
+  bao-backup show --config clusters.yaml latest
+  bao-backup show --config clusters.yaml --output json \\
+    2026-11-22T02-00-00Z-5c7ad90e.snap
+  bao-backup show --target s3://backups --cluster default/vault latest
+"""
+
+
+@click.command("show", epilog=SHOW_EPILOG)
+@selection_options
+@output_option
+@key_argument
+def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
+    """Show the receipt of the backup KEY: a full key, its last part, its short id, or "latest"."""
+    selected = select_backups(source, tiers=True)
+    backup = selected.find(key)
+    if not backup.proven and not backup.damaged:
+        raise ObjectNotFoundError(
+            f"read the receipt of {backup.key}",
+            "the backup has no receipt, so it is unproven",
+            hint=f"bao-backup verify {backup.key.rpartition('/')[2]} verifies it and writes its receipt",
+        )
+    receipt = read_receipt(selected.store, backup.key)
+    backups = selected.backups()
+    holds, releases = list(_holds(selected, backup, backups)), list(_releases(selected, backup))
+    if output == "json":
+        known = {"holds": holds, "releases": releases, "archived": backup.archived}
+        more = {name: found for name, found in known.items() if found}
+        print_json(msgspec.to_builtins(receipt) | more)
+        return
+    last = find_last_opening(selected.store, backups, selected.trusted)
+    took = receipt.finished - receipt.started if receipt.started and receipt.finished else None
+    verified = receipt.verification
+    print_pairs(
+        (
+            ("key", receipt.key),
+            ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
+            ("sha256", receipt.sha256),
+            ("slot", time_in_words(receipt.slot)),
+            ("taken", time_in_words(receipt.taken)),
+            ("duration", duration_in_words(took) if took is not None else "-"),
+            ("trigger", receipt.trigger or "adopted"),
+            ("verified", f"{_CHECKED[verified.level]} at {time_in_words(verified.time)}"),
+            ("archived", "yes: bao-backup download prints the command that thaws it" * backup.archived),
+            ("pinned until", _pinned(backup)),
+            *(_pair(hold, backup) for hold in holds),
+            *((each.kind, each.words) for each in releases),
+            ("locked until", time_in_words(receipt.locked_until) if receipt.locked_until else ""),
+            ("cluster", f"{receipt.cluster.namespace}/{receipt.cluster.name} {receipt.cluster.id}"),
+            ("server version", receipt.cluster.server_version),
+            ("leader's data", receipt.leader_check.describe() if receipt.leader_check else ""),
+            ("written by", receipt.tool),
+            *_signature(selected, receipt),
+            ("generation", receipt.inventory.key_generation),
+            ("keys", keys_in_words(last, receipt.inventory.key_generation, datetime.now(UTC))),
+        )
+    )
+    write_out("")
+    print_contents(receipt.snapshot, receipt.inventory)
+
+
+def _holds(
+    selected: SelectedBackups, backup: StoredBackup, backups: Iterable[StoredBackup]
+) -> Iterator[Hold]:
+    """The backup's own holds, and the marks of newer backups that have shrunk."""
+    now = datetime.now(UTC)
+    yield from holds_of(selected.store, backup, now)
+    for newer in backups:
+        if newer.shrunk and age_order(newer) > age_order(backup) and newer.taken <= now:
+            yield from (hold for hold in holds_of(selected.store, newer, now) if hold.kind is HoldKind.SHRUNK)
+
+
+def _pair(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
+    if hold.backup != backup.key:
+        return "kept for", f"{hold.backup.rpartition('/')[2]}, which has shrunk {hold.words}"
+    return "kept" if hold.kind in {HoldKind.UNKNOWN, HoldKind.CLASS} else hold.kind, hold.words
+
+
+def _releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Release]:
+    for name in named_statements(backup.attestations, RELEASES):
+        try:
+            yield read_release(selected.store, name, selected.trusted)
+        except (VerificationError, ObjectNotFoundError, ObjectArchivedError) as error:
+            print_message(f"warning: the statement that it was {name.what} does not count: {error.why}")
+
+
+def _pinned(backup: StoredBackup) -> str:
+    until = backup.pinned_until
+    return "" if until is None else "for ever" if until == FOREVER else time_in_words(until)
+
+
+def _signature(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[str, str]]:
+    """The trusted key that signed the receipt, and the backup before it; or why there is none."""
+    if not selected.trusted:
+        return
+    try:
+        yield "signed by", f"the trusted key {signer_of(selected.store, receipt, selected.trusted)}"
+        yield "backup before", describe_previous(selected.store, receipt, selected.trusted)
+    except VerificationError as error:
+        yield "signed by", f"no trusted key: {error.why}"

@@ -1,0 +1,111 @@
+"""What holds retention back, and who ended that: with the person and the reason.
+
+A hold ends when its mark is deleted, so that the right to write alone ends none. The statement `accepted` or
+`unpinned` is the trace of that deletion, and tells `copy` to repeat it in a second target.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+from enum import StrEnum
+
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.text import time_in_words
+from bao_backup.core.values import Moment, Value
+
+#: The kind in the name of a pin. A pin is plain JSON, and no attestation.
+PINNED = "pinned"
+#: The kind of a release -> the kind of the marks that it ends.
+RELEASES: dict[str, str] = {
+    AttestationKind.ACCEPTED: AttestationKind.SHRUNK,
+    AttestationKind.UNPINNED: PINNED,
+}
+#: A release outlives its backup so long: for the next copy, and for a yearly report.
+RELEASE_LASTS = timedelta(days=400)
+
+
+class Pin(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The content of a pin. Its end is in its name."""
+
+    pinned: int = 1
+    key: str = ""
+    time: Moment | None = None
+    by: str = ""
+    reason: str = ""
+
+
+class EndedMark(Value, frozen=True, kw_only=True):
+    """A pin or a mark that somebody deleted. The digest tells it from a later one of the same name."""
+
+    key: str
+    sha256: str
+    #: What it said, for people.
+    said: str
+
+
+class ReleasedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The predicate of `accepted` and `unpinned`."""
+
+    time: Moment
+    by: str
+    reason: str
+    marks: tuple[EndedMark, ...]
+    tool: str
+
+
+class HoldKind(StrEnum):
+    """Why retention keeps a backup that its rules may drop."""
+
+    PINNED = "pinned"
+    #: It also holds all older backups.
+    SHRUNK = "shrunk"
+    DAMAGED = "damaged"
+    #: An object beside it is of a kind that this version does not know.
+    UNKNOWN = "unknown"
+    #: No policy applies to its class.
+    CLASS = "class"
+
+
+class Hold(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """One reason why retention keeps a backup."""
+
+    kind: HoldKind
+    backup: str
+    time: Moment | None = None
+    #: The end of a pin.
+    until: datetime | None = None
+    #: Who pinned it, by their own account.
+    by: str = ""
+    reason: str = ""
+
+    @property
+    def words(self) -> str:
+        """Until when, who, since when and why."""
+        end = "for ever" if self.until == FOREVER else self.until and f"until {time_in_words(self.until)}"
+        return _sentence(end or "", self.by, self.time, self.reason)
+
+
+class Release(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """That a person accepted or unpinned a backup."""
+
+    kind: AttestationKind
+    backup: str
+    time: Moment
+    by: str
+    reason: str
+    #: What the deleted marks said.
+    ended: tuple[str, ...]
+    #: The id of the trusted key that signed it. Empty: none did, or none was given.
+    signed_by: str = ""
+
+    @property
+    def words(self) -> str:
+        """Who, when, why, and what it ended."""
+        signed = f"; signed by {self.signed_by}" if self.signed_by else ""
+        return f"{_sentence('', self.by, self.time, self.reason)} (was {'; '.join(self.ended)}){signed}"
+
+
+def _sentence(first: str, by: str, time: datetime | None, reason: str) -> str:
+    head = ", ".join(filter(None, (first, by and f"by {by}", f"at {time_in_words(time)}" if time else "")))
+    return ": ".join(filter(None, (head, reason)))

@@ -1,0 +1,153 @@
+"""Records that a backup is bad, so that `latest`, retention and `report` pass it over, and clears that."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import TypeVar, cast
+
+from bao_backup import __version__
+from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
+from bao_backup.core.catalog.evidence import DamagedBackup
+from bao_backup.core.catalog.listing import SAME_OBJECT, catalogue
+from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import (
+    ObjectExistsError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageError,
+)
+from bao_backup.core.errors.verification import (
+    ArchiveError,
+    ArchiveTruncatedError,
+    StoredDiffersError,
+    VerificationError,
+)
+from bao_backup.flows.catalog.attestations import attest, read_statement
+from bao_backup.flows.catalog.holds.exemption import delete_mark, exempt_if_pinned
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.ports import Store
+
+E = TypeVar("E", bound=VerificationError)
+
+#: What every reading finds. Other damage needs the keys or a server, so `verify` cannot clear it.
+WRONG_BYTES = (ArchiveError, ArchiveTruncatedError, StoredDiffersError)
+
+
+def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
+    """Record that the backup is bad, and return the error to raise. Its hint says whether that worked.
+
+    Call it only for evidence against the backup itself. Bytes that `read_chunks` has verified need no second
+    reading. `reason` is recorded in place of the error's own.
+    """
+    if source.receipt is None:
+        return error
+    damaged = DamagedBackup(
+        time=source.stored.modified,
+        found=source.context.clock.now(),
+        reason=reason or error.reason,
+        message=error.message,
+        tool=f"bao-backup {__version__}",
+    )
+    store, key, sha256 = _store_of(source), source.stored.key, source.receipt.sha256
+    try:
+        record = attest(store, AttestationKind.DAMAGED, key, sha256, damaged, _signing_key(source))
+    except ObjectExistsError:
+        outcome = "it was recorded as damaged before"
+    except StorageError as refused:
+        verify = source.command("verify", key.rpartition("/")[2])
+        command = verify if isinstance(error, WRONG_BYTES) else "this command again"
+        outcome = (
+            f"it still counts as good, because the damage could not be recorded ({refused.why}); "
+            f"to record it, use credentials that may write, and run {command}"
+        )
+    else:
+        outcome = "it is recorded as damaged, and does not count as good any more"
+        if warning := exempt_if_pinned(store, key, record):
+            source.context.reporter.report(f"warning: {key} is recorded as damaged; {warning}")
+    return type(error)(error.doing, error.why, hint=f"{error.hint}; {outcome}", details=error.details)
+
+
+def recorded_damage(source: SnapshotSource) -> DamagedBackup | None:
+    """The newest record of damage that counts, or None. Raises VerificationError for an invalid record."""
+    for name in reversed(_names_of(source)):
+        with suppress(ObjectNotFoundError):
+            return read_statement(source.store, name, DamagedBackup).predicate
+    return None
+
+
+def damage_inside(source: SnapshotSource) -> DamagedBackup | None:
+    """A record of damage that the keys or a server showed. None if there are only those of wrong bytes."""
+    records = (damaged for _, damaged in _records_of(source) if damaged)
+    return next((damaged for damaged in records if not _is_for(damaged, WRONG_BYTES)), None)
+
+
+def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationError:
+    """The error for a backup with whole bytes, in which `prove` or a drill found damage."""
+    why = f"its snapshot was found bad on {damaged.found:%Y-%m-%d} ({damaged.reason}), despite its checksums"
+    hint = "do not rely on this backup; it counts again when the prove or drill that failed passes here"
+    return VerificationError(f"check {source.name}", why, hint=hint)
+
+
+def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) -> DamagedBackup | None:
+    """Delete the records of damage whose reason a check has now ruled out. Returns a record that stays.
+
+    Raises StorageError.
+    """
+    if source.receipt is None:
+        return None
+    stays = None
+    for name, damaged in _records_of(source):
+        if damaged and not _is_for(damaged, ruled_out):
+            stays = damaged
+            continue
+        try:
+            delete_mark(_store_of(source), attestation_key(*name))
+        except StorageDeniedError:
+            # For a replaced object, the caller's statement `verified` ends the record, too.
+            replaced = source.stored.modified - name.moment >= SAME_OBJECT
+            if not (replaced and damaged and _is_for(damaged, WRONG_BYTES)):
+                raise
+    return stays
+
+
+def _is_for(damaged: DamagedBackup, errors: Iterable[type[VerificationError]]) -> bool:
+    return any(damaged.reason == error.reason for error in errors)
+
+
+def _records_of(source: SnapshotSource) -> Iterator[tuple[AttestationName, DamagedBackup | None]]:
+    """The records of damage that count. None stands for an invalid one, which names no reason."""
+    for name in _names_of(source):
+        try:
+            yield name, read_statement(source.store, name, DamagedBackup).predicate
+        except ObjectNotFoundError:
+            continue
+        except VerificationError:
+            yield name, None
+
+
+def _names_of(source: SnapshotSource) -> list[AttestationName]:
+    """Where its records of damage may be, the oldest first. A name has the time that the object had then."""
+    key, folder = source.stored.key, source.stored.key.rpartition("/")[0]
+    own = AttestationName(key, AttestationKind.DAMAGED, source.stored.modified.replace(microsecond=0))
+    listed: list[str] = []
+    with suppress(StorageDeniedError):  # reading a backup by its key needs no right to list
+        backups = catalogue(source.store.list(folder), folder)
+        listed = [name for each in backups if each.key == key and each.damaged for name in each.attestations]
+    return named_statements({*listed, attestation_key(*own)}, {AttestationKind.DAMAGED})
+
+
+def _store_of(source: SnapshotSource) -> Store:
+    """The store of a backup with a receipt. A file has no receipt."""
+    return cast("Store", source.store)
+
+
+def _signing_key(source: SnapshotSource) -> SigningKey | None:
+    if source.recorder is None or source.recorder.signing_key is None:
+        return None
+    try:
+        return source.recorder.signing_key()
+    except ConfigurationError as error:  # damage counts without a signature, too
+        source.context.reporter.report(f"warning: the record of the damage is not signed: {error.message}")
+        return None

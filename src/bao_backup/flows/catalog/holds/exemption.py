@@ -1,0 +1,92 @@
+"""Exempts a pinned backup from the store's lifecycle rules, and says if that is impossible."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import datetime
+
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.expiry import SPARE_PINS, expires, spares
+from bao_backup.core.catalog.holds import PINNED
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import attestation_key, named_statements, pin_key, receipt_key
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import ObjectLockedError, ObjectNotFoundError, StorageError
+from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
+from bao_backup.ports import Store
+
+#: The statements without which a backup would not count, would look better than it is, or would lose its pin.
+_STAYING = {AttestationKind.TAKEN, AttestationKind.DAMAGED, AttestationKind.SHRUNK, PINNED}
+
+
+def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: datetime) -> str:
+    """Exempt a backup that was just pinned. Returns a warning if a rule may still delete it."""
+    if not target.provider.facts.remote:
+        return ""
+    try:
+        known = store.describe().lifecycle
+    except StorageError:
+        known = UnknownFact.NOT_OFFERED
+    rules = [] if isinstance(known, UnknownFact) else [each for each in known if expires(each, backup, until)]
+    if not (rules or isinstance(known, UnknownFact) or EXPIRY_TAG in target.tags):
+        return ""
+    exempt, failure = False, ""
+    try:
+        exempt = _exempt(store, [*_objects_of(backup), pin_key(backup.key, until)], until)
+    except StorageError as error:
+        failure = f" (it was not exempted: {error.why})"
+    if rule := next((each for each in rules if failure or not spares(each, until)), None):
+        return f"{rule.words}, despite the pin{failure}; {SPARE_PINS}"
+    if failure or (isinstance(known, UnknownFact) and not exempt):
+        return f"a lifecycle rule of the store would delete the backup despite the pin{failure}; {SPARE_PINS}"
+    return ""
+
+
+def end_exemption(store: Store, target: Target, backup: StoredBackup) -> str:
+    """Let the store's rules expire the backup again. Returns a warning if its tags stay changed.
+
+    A hold that stays needs no warning: the store refuses to delete the pin then.
+    """
+    try:
+        _exempt(store, _objects_of(backup), None)
+    except StorageError as error:
+        return f"lifecycle rules still spare the backup: {error.why}" if EXPIRY_TAG in target.tags else ""
+    return ""
+
+
+def exempt_if_pinned(store: Store, key: str, mark: str) -> str:
+    """Exempt a new mark of the backup `key`, if that is pinned. Returns a warning if that fails."""
+    folder = key.rpartition("/")[0]
+    try:
+        for backup in catalogue(store.list(folder), folder):
+            if backup.key == key and backup.pinned_until is not None:
+                store.exempt(mark, backup.pinned_until)
+    except StorageError as error:
+        return f"if it is pinned, pin it again, or a lifecycle rule may delete that record ({error.why})"
+    return ""
+
+
+def delete_mark(store: Store, mark: str) -> None:
+    """Delete a mark of a backup, also if a pin has exempted it by a hold. Raises StorageError."""
+    try:
+        store.delete(mark)
+    except ObjectLockedError:
+        if not store.exempt(mark, None):
+            raise
+        store.delete(mark)
+
+
+def _objects_of(backup: StoredBackup) -> list[str]:
+    """The backup, and the objects that must stay with it."""
+    names = named_statements(backup.attestations, _STAYING)
+    return [backup.key, receipt_key(backup.key), *(attestation_key(*name) for name in names)]
+
+
+def _exempt(store: Store, keys: list[str], until: datetime | None) -> bool:
+    """Whether the first object, which is the backup, is exempt now."""
+    exempt = store.exempt(keys[0], until)
+    for key in keys[1:]:
+        with suppress(ObjectNotFoundError):
+            store.exempt(key, until)
+    return exempt

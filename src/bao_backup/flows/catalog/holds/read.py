@@ -1,0 +1,125 @@
+"""Reads what holds retention back, and what people released."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from datetime import datetime
+from hashlib import sha256
+
+import msgspec
+
+from bao_backup.core.bounds import decode_json
+from bao_backup.core.catalog.attestation import MAXIMUM_ATTESTATION_SIZE, AttestationKind, PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.evidence import DamagedBackup, ShrunkBackup
+from bao_backup.core.catalog.holds import (
+    PINNED,
+    RELEASES,
+    EndedMark,
+    Hold,
+    HoldKind,
+    Pin,
+    Release,
+    ReleasedBackup,
+)
+from bao_backup.core.catalog.names import KINDS_BY_NAME, AttestationName, attestation_key, named_statements
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.flows.catalog.attestations import read_statement
+from bao_backup.flows.catalog.read import DECODING, Readable, read_small
+
+_UNREADABLE = "its record cannot be read"
+
+
+def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[Hold]:
+    """The holds of this backup. Reads nothing for a backup without any. Raises StorageError."""
+    for name in named_statements(backup.attestations, {PINNED, AttestationKind.SHRUNK}):
+        if name.what != PINNED or name.moment > now:
+            with suppress(ObjectNotFoundError):  # released since the LIST
+                yield read_mark(store, name)
+    if backup.damaged:
+        *_, newest = named_statements(backup.attestations, {AttestationKind.DAMAGED})
+        with suppress(ObjectNotFoundError):
+            yield _damage(store, newest)
+    for key in backup.unknown:
+        reason = f"this version does not know {key.rpartition('/')[2]}"
+        yield Hold(kind=HoldKind.UNKNOWN, backup=backup.key, reason=reason)
+    if backup.kind in KINDS_BY_NAME:
+        yield Hold(
+            kind=HoldKind.CLASS, backup=backup.key, reason=f"retention deletes no {backup.kind} backup"
+        )
+
+
+def read_mark(store: Readable, name: AttestationName) -> Hold:
+    """A pin, or the mark of a shrunk backup. It holds by its name, whatever is in it. Raises StorageError."""
+    if name.what == PINNED:
+        try:
+            body = read_small(store, attestation_key(*name), MAXIMUM_ATTESTATION_SIZE)
+            with DECODING:
+                pin = decode_json(body, Pin)
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError):
+            pin = Pin(reason=_UNREADABLE)
+        kind = HoldKind.PINNED
+        return Hold(
+            kind=kind, backup=name.backup, time=pin.time, until=name.moment, by=pin.by, reason=pin.reason
+        )
+    try:
+        shrunk = read_statement(store, name, ShrunkBackup).predicate
+        lost = ", ".join(area.loss_in_words for area in shrunk.areas)
+        reason = f"{lost} since {shrunk.previous.rpartition('/')[2]}"
+    except (VerificationError, ObjectArchivedError):
+        reason = _UNREADABLE
+    return Hold(kind=HoldKind.SHRUNK, backup=name.backup, time=name.moment, reason=reason)
+
+
+def _damage(store: Readable, name: AttestationName) -> Hold:
+    try:
+        damaged = read_statement(store, name, DamagedBackup).predicate
+    except (VerificationError, ObjectArchivedError):
+        return Hold(kind=HoldKind.DAMAGED, backup=name.backup, reason=_UNREADABLE)
+    return Hold(kind=HoldKind.DAMAGED, backup=name.backup, time=damaged.found, reason=damaged.message)
+
+
+def read_release(store: Readable, name: AttestationName, trusted: Sequence[PublicKey]) -> Release:
+    """An `accepted` or `unpinned`, also an unsigned one: the deletion has happened either way.
+
+    Raises VerificationError if it is invalid, or if its marks are still there; StorageError.
+    """
+    released = read_statement(store, name, ReleasedBackup).predicate
+    if still_there(store, marks_of(name, released)):
+        why = "the hold goes on: what it should end was not deleted"
+        raise VerificationError(f"read {attestation_key(*name)}", why)
+    signed_by: tuple[str, ...] = ()
+    if trusted:
+        with suppress(UntrustedBackupError):
+            signed_by = read_statement(store, name, ReleasedBackup, trusted).signed_by
+    return Release(
+        kind=AttestationKind(name.what),
+        backup=name.backup,
+        time=released.time,
+        by=released.by,
+        reason=released.reason,
+        ended=tuple(mark.said for mark in released.marks),
+        signed_by=next(iter(signed_by), ""),
+    )
+
+
+def marks_of(name: AttestationName, released: ReleasedBackup) -> list[EndedMark]:
+    """The marks that a release may end: those of its own backup and kind. Anybody may have written it."""
+    own = named_statements((mark.key for mark in released.marks), {RELEASES[name.what]})
+    keys = {attestation_key(*each) for each in own if each.backup == name.backup}
+    return [mark for mark in released.marks if mark.key in keys]
+
+
+def still_there(store: Readable, marks: Iterable[EndedMark]) -> list[EndedMark]:
+    """Those of the marks that the store has, with the very same content."""
+    return [mark for mark in marks if digest_of(store, mark.key) == mark.sha256]
+
+
+def digest_of(store: Readable, key: str) -> str | None:
+    """The SHA-256 of a small object. None if there is none."""
+    try:
+        return sha256(read_small(store, key, MAXIMUM_ATTESTATION_SIZE)).hexdigest()
+    except ObjectNotFoundError:
+        return None

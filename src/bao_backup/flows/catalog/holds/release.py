@@ -1,0 +1,152 @@
+"""Ends a hold, leaves a trace of that, and repeats it in a second target."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+
+from msgspec.structs import replace
+
+from bao_backup import __version__
+from bao_backup.core.catalog.attestation import (
+    MAXIMUM_ATTESTATION_SIZE,
+    AttestationKind,
+    PublicKey,
+    SigningKey,
+)
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.holds import RELEASES, EndedMark, ReleasedBackup
+from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectExistsError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageError,
+)
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.flows.catalog.attestations import attest, read_statement
+from bao_backup.flows.catalog.holds.exemption import delete_mark
+from bao_backup.flows.catalog.holds.read import digest_of, marks_of, read_mark, still_there
+from bao_backup.flows.catalog.read import Readable, read_receipt, read_small
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Store
+
+_COMMANDS = {AttestationKind.ACCEPTED: "accept", AttestationKind.UNPINNED: "unpin"}
+
+
+def release(
+    store: Store,
+    backup: StoredBackup,
+    kind: AttestationKind,
+    *,
+    by: str,
+    reason: str,
+    now: datetime,
+    signing_key: SigningKey | None = None,
+) -> str:
+    """Record who ends the backup's marks of this kind and why, and delete them.
+
+    Returns a warning if the store refuses the record: who may only delete can still end a hold.
+    Raises StorageError.
+    """
+    marks = []
+    for name in named_statements(backup.attestations, {RELEASES[kind]}):
+        key, hold = attestation_key(*name), read_mark(store, name)
+        digest = ""
+        with suppress(ObjectArchivedError):  # an archived pin can end, too
+            digest = digest_of(store, key) or ""
+        marks.append(EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}"))
+    released = ReleasedBackup(
+        time=now, by=by, reason=reason, marks=tuple(marks), tool=f"bao-backup {__version__}"
+    )
+    warning = ""
+    try:
+        _record(store, backup, kind, released, signing_key)
+    except StorageDeniedError as error:
+        warning = f"no report will show this, and no copy will repeat it: it was not recorded: {error.why}"
+    for mark in marks:
+        if kind is AttestationKind.ACCEPTED:
+            delete_mark(store, mark.key)
+        else:
+            store.delete(mark.key)  # a pin stays as long as its holds do
+    return warning
+
+
+def _record(
+    store: Store,
+    backup: StoredBackup,
+    kind: AttestationKind,
+    released: ReleasedBackup,
+    key: SigningKey | None,
+) -> None:
+    try:
+        sha256 = read_receipt(store, backup.key).sha256
+    except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+        sha256 = ""  # a hold outlasts the loss of the receipt
+    # Names have whole seconds, and an earlier release keeps its own.
+    taken = {name.moment for name in named_statements(backup.attestations, {kind})}
+    while released.time.replace(microsecond=0) in taken:
+        released = replace(released, time=released.time + timedelta(seconds=1))
+    attest(store, kind, backup.key, sha256, released, key)
+
+
+def pass_on_releases(
+    source: Store,
+    second: Store,
+    copies: Sequence[StoredBackup],
+    trusted: Sequence[PublicKey],
+    context: RunContext,
+) -> Iterator[str]:
+    """Delete the marks in `second` that somebody ended in `source`. Yields a warning if that fails.
+
+    The first target may have deleted the backup since. A pin that only the second target has stays. With
+    `trusted` keys, one of them must have signed the release. Raises StorageError if the LIST fails.
+    """
+    held = {copy.key for copy in copies if copy.shrunk or copy.pinned_until is not None}
+    if not held:
+        return
+    listed = source.list(min(held).rpartition("/")[0])
+    for name in named_statements([stored.key for stored in listed], RELEASES):
+        if name.backup not in held:
+            continue
+        context.cancellation.raise_if_cancelled()
+        try:
+            if _pass_on(source, second, name, trusted):
+                context.reporter.report(f"{name.backup} is {name.what} in {second.location}, too")
+        except (StorageError, VerificationError) as error:
+            command = f"bao-backup {_COMMANDS[AttestationKind(name.what)]} {name.backup.rpartition('/')[2]}"
+            yield f"{name.backup} is not {name.what} in {second.location}: {error.why}; run `{command}` there"
+
+
+def _pass_on(source: Store, second: Store, name: AttestationName, trusted: Sequence[PublicKey]) -> bool:
+    marks = marks_of(name, read_statement(source, name, ReleasedBackup).predicate)
+    in_force = still_there(source, marks)
+    ended = still_there(second, (mark for mark in marks if mark not in in_force))
+    if not ended:
+        return False
+    signed = read_statement(source, name, ReleasedBackup, trusted).predicate
+    if marks_of(name, signed) != marks:
+        raise UntrustedBackupError(f"read {attestation_key(*name)}", "it changed while it was read")
+    _copy(source, second, attestation_key(*name))
+    for mark in ended:
+        second.delete(mark.key)
+        with suppress(ObjectNotFoundError):  # else somebody pinned it again, with the same end
+            _copy(source, second, mark.key)
+    return True
+
+
+def _copy(source: Store, second: Store, key: str) -> None:
+    with suppress(ObjectExistsError):
+        second.create(key, read_small(source, key, MAXIMUM_ATTESTATION_SIZE))
+
+
+def was_released(source: Readable, second: Readable, key: str, there: Sequence[str]) -> bool:
+    """Whether somebody ended this very mark in the second target, which has the statements `there`."""
+    for name in named_statements(there, RELEASES):
+        with suppress(VerificationError, ObjectNotFoundError):
+            marks = marks_of(name, read_statement(second, name, ReleasedBackup).predicate)
+            if still_there(source, (mark for mark in marks if mark.key == key)):
+                return True
+    return False

@@ -1,0 +1,237 @@
+"""What holds retention back shows with who and why, and its end reaches a copy."""
+
+from __future__ import annotations
+
+import shutil
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import time_machine
+from tests.cli.commands.test_diff import archive
+from tests.flows.backup.test_signatures import make_key
+from tests.flows.catalog.test_copy import backups_in, copy_missing
+from tests.flows.site import EARLIER, Site
+
+from bao_backup.adapters.audit_trail import current_user
+from bao_backup.adapters.keys.ed25519 import read_public_key
+from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.holds import RELEASE_LASTS
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.flows.catalog.holds.pins import pin_backup
+from bao_backup.flows.catalog.holds.release import pass_on_releases, release
+from bao_backup.flows.catalog.inventory_watch import InventoryWatch
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
+
+
+@pytest.fixture
+def keys(world):
+    """Three backups. The second one has shrunk."""
+    keys = [world.add(0, body=archive(5, 40)), world.add(1, body=archive(9, 3))]
+    store = open_store(parse_target_url(world.target.as_uri()), {})
+    InventoryWatch(store, "default/prod", 50).compare(read_receipt(store, keys[1]))
+    return [*keys, world.add(2, body=archive(10, 3))]
+
+
+@pytest.fixture
+def second(command, world):
+    """Runs a command in the second target."""
+    folder = world.folder / "second"
+    folder.mkdir()
+
+    def run(*arguments):
+        return command(*arguments, "--target", folder.as_uri(), config=None)
+
+    def copy():
+        answer = command("copy", "--into", folder.as_uri())
+        assert (answer.code, "warning" in answer.err) == (0, False)
+        return {(each["kind"], each["backup"]) for each in report(run)["holds"]}
+
+    run.copy = copy
+    return run
+
+
+def report(command):
+    """The report as JSON."""
+    return command("report", "--since", "2026-01-01", "-o", "json").json
+
+
+def test_show_and_report_say_who_and_why(command, keys):
+    """Also for the older backup that a mark holds, and for a backup from before the report's time."""
+    command("pin", keys[0], "--reason", "audit <b>2026")
+    for text in (command("show", keys[0]).out, command("report", "--since", "1h").out):
+        assert f"for ever, by {current_user()}, at " in text
+        assert "audit <b>2026" in text
+        assert "lost 37 of 40 entries since" in text
+    assert "audit &lt;b&gt;2026" in command("report", "-o", "html").out
+    assert [hold["kind"] for hold in command("show", keys[0], "-o", "json").json["holds"]] == [
+        "pinned",
+        "shrunk",
+    ]
+    assert "holds" not in command("show", keys[2], "-o", "json").json
+
+
+def test_a_release_leaves_a_trace_that_outlives_its_backup(command, world, keys):
+    """Until a prune after more than a year."""
+    assert keys[1].rpartition("/")[2] in command("accept", "latest").complaint
+    command("accept", keys[1], "--reason", "engine retired")
+    shown = command("show", keys[1]).out
+    assert f"by {current_user()}, at " in shown
+    assert "engine retired (was shrunk " in shown
+    assert command("prune", "--max-count", "1").code == 0
+    assert keys[1] not in world.files()
+    (trace,) = report(command)["releases"]
+    assert (trace["kind"], trace["backup"], trace["reason"]) == ("accepted", keys[1], "engine retired")
+    assert "engine retired" in command("report").out
+    (file,) = world.target.rglob("*.accepted-*")
+    old = datetime.now(UTC) - RELEASE_LASTS - timedelta(days=1)
+    file.rename(file.with_name(f"{keys[1].rpartition('/')[2]}.accepted-{old:%Y-%m-%dT%H-%M-%SZ}.json"))
+    world.add(3)
+    command("prune", "--max-count", "1")
+    assert not list(world.target.rglob("*.accepted-*"))
+
+
+@pytest.mark.parametrize("pruned", [False, True], ids=["still there", "pruned since"])
+def test_accept_and_unpin_reach_a_copy(command, second, keys, pruned):
+    """A pin that somebody made in the copy stays."""
+    command("pin", keys[0])
+    assert second.copy() == {("pinned", keys[0]), ("shrunk", keys[1])}
+    second("pin", keys[1])
+    command("unpin", keys[0])
+    command("accept", keys[1])
+    if pruned:
+        command("prune", "--max-count", "1")
+    assert second.copy() == {("pinned", keys[1])}
+    assert {each["kind"] for each in report(second)["releases"]} == {"accepted", "unpinned"}
+
+
+def test_pins_of_the_same_name_are_told_apart(command, second, keys):
+    """All within one second: an earlier `unpin` ends no later pin, in either target."""
+    command("accept", keys[1])
+    with time_machine.travel(datetime.now(UTC), tick=False):
+        command("pin", keys[0], "--reason", "first")
+        second.copy()
+        command("unpin", keys[0])
+        command("pin", keys[0], "--reason", "second")
+        second.copy()
+        assert [hold["reason"] for hold in report(second)["holds"]] == ["second"]
+        assert command("unpin", keys[0]).code == 0
+        assert second.copy() == set()
+        command("pin", keys[0], "--reason", "third")
+        assert second.copy() == {("pinned", keys[0])}
+
+
+def test_what_is_unpinned_in_the_copy_stays_so(command, second, keys):
+    """The first target's pin is not copied again."""
+    command("pin", keys[0])
+    second.copy()
+    second("unpin", keys[0])
+    assert ("pinned", keys[0]) not in second.copy()
+
+
+def test_the_right_to_write_ends_no_hold(command, second, world, keys):
+    """A statement without the deletion counts nowhere, and the report says so."""
+    command("pin", keys[0])
+    second.copy()
+    (pin,) = world.target.rglob("*.pinned-*")
+    kept = shutil.copy(pin, world.folder / "pin")
+    command("unpin", keys[0])
+    shutil.copy(kept, pin)
+    assert ("pinned", keys[0]) in second.copy()
+    found = report(command)
+    assert (found["releases"], found["rejected"][0]["why"][:16]) == ([], "the hold goes on")
+
+
+@pytest.mark.parametrize("obstacle", ["unsigned", "denied", ""])
+def test_a_release_that_cannot_be_passed_on_is_a_warning(obstacle, tmp_path):
+    """With trusted keys it needs a signature. The warning has the command."""
+    site, copies = Site(), MemoryStore()
+    key, pem = make_key(tmp_path)
+    pin_backup(site.store, backups_in(site.store)[0], FOREVER, b"{}")
+    copy_missing(site, copies)
+    signer = None if obstacle == "unsigned" else key
+    (backup,) = backups_in(site.store)
+    release(
+        site.store,
+        backup,
+        AttestationKind.UNPINNED,
+        by="a",
+        reason="",
+        now=site.clock.now(),
+        signing_key=signer,
+    )
+    faults = [Fault("delete", StorageDeniedError("delete", "no"))] if obstacle == "denied" else []
+    trusted = [read_public_key(pem, "of the test")]
+    warnings = list(
+        pass_on_releases(site.store, FaultyStore(copies, faults), backups_in(copies), trusted, site.context)
+    )
+    assert [f"bao-backup unpin {EARLIER.rpartition('/')[2]}" in each for each in warnings] == [True] * bool(
+        obstacle
+    )
+    assert bool(backups_in(copies)[0].pinned_until) is bool(obstacle)
+
+
+def test_who_may_only_delete_still_ends_a_hold():
+    """With a warning that there is no trace."""
+    site = Site()
+    pin_backup(site.store, backups_in(site.store)[0], FOREVER, b"{}")
+    store = FaultyStore(site.store, [Fault("create", StorageDeniedError("write", "no"))])
+    (backup,) = backups_in(site.store)
+    assert "not recorded" in release(
+        store, backup, AttestationKind.UNPINNED, by="a", reason="", now=site.clock.now()
+    )
+    assert backups_in(site.store)[0].pinned_until is None
+
+
+@pytest.mark.parametrize("companion", ["frozen-2026-11-02T00-00-00Z.json", "hold.json", "pinned-soon.json"])
+def test_a_companion_of_an_unknown_kind_keeps_its_backup(command, second, world, companion):
+    """A later version may have written it. Other backups are deleted as before."""
+    kept, dropped, _ = (world.add(day) for day in range(3))
+    (world.target / f"{kept}.{companion}").write_text("{}")
+    assert f"does not know {kept.rpartition('/')[2]}.{companion}" in command("prune", "--max-count", "1").out
+    assert {kept, f"{kept}.{companion}"} <= world.files()
+    assert dropped not in world.files()
+    assert companion in command("show", kept).out
+    assert second.copy() == {("unknown", kept)}
+
+
+def test_the_report_says_what_it_does_not_cover(command, world):
+    """The time before the oldest backup, and the backups before its own time."""
+    world.add(0), world.add(2)
+    with time_machine.travel(datetime(2026, 11, 4, 2, tzinfo=UTC), tick=False):
+        assert "only the last 3d" in command("report", "--since", "10d").out
+        point = command("report", "--since", "10d", "-o", "json").json["recoveryPoint"]
+        assert (point["seconds"], point["uncoveredSeconds"]) == (2 * 86400, 7 * 86400)
+        recent = command("report", "--since", "2d").out
+    assert "the whole time" in recent
+    assert "1 backup taken and last checked before this time" in recent
+
+
+def test_a_selection_does_not_skip_a_shrunk_backup(command, world, second, keys):
+    """Else the later one would push out the only copy that holds the data."""
+    into = ("--into", (world.folder / "second").as_uri())
+    second.copy()
+    for key in keys[1:]:
+        for file in (world.folder / "second").glob(f"{key}*"):
+            file.unlink()
+    since = ("--since", keys[2].rpartition("/")[2][:20])
+    assert [each["key"] for each in command("copy", *into, *since, "-o", "json").json] == [keys[2], keys[1]]
+    assert second("prune", "--max-count", "1").code == 0
+    assert (world.folder / "second" / keys[0]).exists()
+
+
+def test_the_next_copy_gets_the_mark_of_a_damaged_backup(command, world, second, keys):
+    """Until somebody accepts it there."""
+    file = world.target / keys[1]
+    file.write_bytes(file.read_bytes()[:-1])
+    answer = command("copy", "--into", (world.folder / "second").as_uri())
+    assert answer.code == 6
+    assert f"bao-backup accept {keys[2].rpartition('/')[2]}" in answer.err
+    assert second.copy() == {("shrunk", keys[2])}
+    assert second("prune", "--max-count", "1").code == 0
+    assert (world.folder / "second" / keys[0]).exists()
+    assert second("accept", keys[2]).code == 0
+    assert second.copy() == set()

@@ -1,0 +1,310 @@
+"""Commands on a bucket with archived backups, lifecycle rules, and a region of its own."""
+
+from __future__ import annotations
+
+import os
+from datetime import UTC, datetime
+
+import pytest
+from tests.cli.commands.restore.world import RestoreWorld
+from tests.cli.world import DAY, FIRST
+from tests.flows.site import snapshot
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.storage.tiered_s3 import BUCKET, TIERING, TieredS3, tag_set
+
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+
+#: The day of `World.add` on which the oldest backup of a test was taken: 200 days ago.
+LONG_AGO = (datetime.now(UTC) - FIRST).days - 200
+
+
+@pytest.fixture
+def bucket(world):
+    """The world's folder as a bucket, which the document names."""
+    secret = world.folder / "secrets" / "keys"
+    secret.mkdir()
+    for name in ("accessKeyId", "secretAccessKey"):
+        (secret / name).write_text("of-tests")
+    with TieredS3(world.target) as server:
+        configure(world, server)
+        yield server
+
+
+def target_of(bucket, **more):
+    """The target of a document."""
+    keys = {"credentialsSecretRef": {"name": "keys"}}
+    return {"bucket": BUCKET, "endpoint": bucket.url, "usePathStyle": True, **keys, **more}
+
+
+def configure(world, bucket, target=None, **backup):
+    """Write the document, with more fields."""
+    world.configure(world.document(target=target_of(bucket, **target or {}), **backup))
+
+
+def old_backups(world, count, first=LONG_AGO):
+    """The keys of so many old backups, the oldest first."""
+    keys = [world.add(first + each, body=snapshot(each + 1)) for each in range(count)]
+    for day, key in enumerate(keys, first):
+        os.utime(world.target / key, ((FIRST + day * DAY).timestamp(),) * 2)
+    return keys
+
+
+def test_list_knows_the_tiers(world, bucket, command):
+    """Of each kind, with one LIST. A thawed backup is readable, one that is being thawed is not."""
+    deep, tiering, thawing, thawed, _ = old_backups(world, 5)
+    bucket.archive(deep, thawing, thawed)
+    bucket.archive(tiering, storage_class=TIERING)
+    bucket.thawed = {thawing: False, thawed: True}
+    listed = command("list", "--output", "json").json["backups"]
+    assert {each["key"] for each in listed if each.get("archived")} == {deep, tiering, thawing}
+    assert sum("list-type" in each.query for each in bucket.requests) == 1
+    assert command("list").out.count(" archived ") == 3
+    assert command("download", "oldest", "oldest.snap").code == 0
+    assert (world.folder / "oldest.snap").read_bytes() == (world.target / thawed).read_bytes()
+
+
+@pytest.mark.parametrize("suffix", ["", ".json"], ids=["backups", "receipts"])
+def test_a_scrub_reaches_the_readable_backups(world, bucket, command, suffix):
+    """Archived ones cost no budget, and are neither damaged nor verified."""
+    keys = old_backups(world, 4)
+    bucket.archive(*(key + suffix for key in keys[:2]))
+    for key, later in zip(keys[2:], (1, 0), strict=True):
+        answer = command("scrub", "--max-bytes", "1", "--output", "json")
+        assert answer.code == 0, answer.err
+        assert [each["key"] for each in answer.json["backups"]] == [key]
+        found = answer.json
+        assert (found["archived"], found["postponed"], found["overdue"]) == (keys[:2], later, later)
+    assert "2 archived, and not checked" in answer.err
+    assert not [name for name in world.files() if ".damaged-" in name]
+
+
+def test_a_class_named_glacier_that_can_be_read(world, bucket, command):
+    """Its backups are not archived."""
+    keys = old_backups(world, 2)
+    bucket.archive(*keys, storage_class="GLACIER")
+    bucket.instant = True
+    assert [each["key"] for each in command("scrub", "--output", "json").json["backups"]] == keys
+    assert command("health", "--max-age", "300d").code == 0
+
+
+@pytest.mark.parametrize("suffix", ["", ".json"], ids=["backup", "receipt"])
+def test_verify_does_not_call_an_archived_backup_failed(world, bucket, command, suffix):
+    """Programs get the verdict and the exit code that they know."""
+    old, _ = old_backups(world, 2)
+    bucket.archive(old + suffix)
+    answer = command("verify", "--all")
+    assert (answer.code, "Not checked" in answer.out, "Failed" in answer.out) == (5, True, False)
+    assert "1 proven, 0 adopted, 0 failed, 1 not checked" in answer.err
+    (found,) = command("verify", old, "--output", "json").json
+    assert (found["verdict"], found["reason"]) == ("Failed", "ObjectArchived")
+
+
+def test_download_prints_the_command_that_thaws(world, bucket, command):
+    """For the backup and its receipt at once. After the thaw, the backup alone is enough."""
+    key, tiering = old_backups(world, 2)
+    bucket.archive(key, f"{key}.json")
+    bucket.archive(tiering, storage_class=TIERING)
+    thaw = f"aws s3api restore-object --region us-east-1 --endpoint-url {bucket.url} --bucket {BUCKET} --key"
+    both = "; ".join(f"{thaw} {each} --restore-request Days=7" for each in (key, f"{key}.json"))
+    assert both in command("download", key, "x.snap").complaint
+    assert f"{thaw} {tiering} --restore-request '{{}}'" in command("download", tiering, "x.snap").complaint
+    bucket.thawed = {key: False, f"{key}.json": False}
+    assert "it is being thawed" in command("download", key, "x.snap").complaint
+    bucket.thawed = {key: True}
+    answer = command("download", key, "x.snap")
+    assert (answer.code, "by its own checksums alone" in answer.err) == (0, True)
+
+
+def test_a_thawed_backup_is_restored_without_its_receipt(world, server, command, bucket):
+    """By its key. --latest takes no older backup in its place."""
+    site = RestoreWorld(world, server, command)
+    configure(world, bucket)
+    bucket.archive(site.key, f"{site.key}.json")
+    assert "restore-object" in command("restore", "--key", site.key, "--yes").complaint
+    bucket.thawed = {site.key: True}
+    assert f"--key {site.key} needs no receipt" in command("restore", "--latest", "--yes").complaint
+    answer = command("restore", "--key", site.key, "--yes", "--no-safety-backup")
+    assert (answer.code, "its receipt is archived" in answer.err) == (0, True), answer.err
+    assert "y" not in site.data
+
+
+def test_all_objects_of_a_backup_are_archived(world, bucket, command):
+    """As on Azure, whose rules know no smallest size. The commands go on, and say what they do not know."""
+    old, cold, new = old_backups(world, 3)
+    for arguments in (("verify", old), ("pin", old)):
+        assert command(*arguments).code == 0
+    bucket.archive(cold, *(name for name in world.files() if name.startswith(old)))
+    report = command("report", "--since", "300d", "--output", "json").json
+    found = [(each["key"], each["good"], each["archived"]) for each in report["backups"]]
+    assert found == [(new, True, False), (cold, True, True), (old, False, True)]
+    assert (report["totals"]["failed"], [each["kind"] for each in report["holds"]]) == (0, ["pinned"])
+    assert "1 with an archived receipt" in " ".join(command("report", "--since", "300d").out.split())
+    for arguments in (("report", "--output", "html"), ("list", "--keys"), ("show", cold), ("unpin", old)):
+        assert command(*arguments).code == 0, arguments
+
+
+def test_retention_keeps_a_backup_whose_receipt_is_archived(world, bucket, command):
+    """It fails only if that backup should go. One with a readable receipt is deleted in any tier."""
+    cold, unread, new = old_backups(world, 3)
+    bucket.archive(cold, unread, f"{unread}.json")
+    configure(world, bucket, retention={"maxCount": 1})
+    answer = command("prune")
+    assert (answer.code, "its receipt is archived, so it is kept" in answer.err) == (5, True), answer.err
+    assert {name for name in world.files() if name.endswith(".snap")} == {unread, new}
+    (newest,) = old_backups(world, 1, LONG_AGO + 3)
+    bucket.classes = {f"{newest}.json": "GLACIER"}
+    assert command("prune").code == 0
+
+
+def test_copy_leaves_out_old_archived_backups(world, bucket, command):
+    """But it fails without a copy of the newest one."""
+    old, new = old_backups(world, 2)
+    (world.folder / "second").mkdir()
+    into = ("copy", "--into", f"file://{world.folder}/second")
+    bucket.archive(old, new)
+    assert command(*into).code == 5
+    bucket.classes.pop(new)
+    answer = command(*into)
+    assert (answer.code, f"left out: 1 archived backup, as {old}" in answer.err) == (0, True)
+
+
+@pytest.mark.parametrize("suffix", ["", ".json"], ids=["backup", "receipt"])
+def test_health_reports_an_archived_newest_backup(world, bucket, command, suffix):
+    """Older ones are no finding."""
+    old, new = old_backups(world, 2)
+    bucket.archive(old + suffix)
+    assert command("health", "--max-age", "300d").code == 0
+    bucket.archive(new + suffix)
+    answer = command("health", "--max-age", "300d")
+    assert (answer.code != 0, "BackupArchived" in answer.out) == (True, True)
+
+
+# --- lifecycle rules ---------------------------------------------------------------------------
+
+
+def rule(action):
+    """The bucket's rules: one for all objects."""
+    return f"<LifecycleConfiguration><Rule><Status>Enabled</Status>{action}</Rule></LifecycleConfiguration>"
+
+
+def lifecycle_line(bucket, command):
+    """The line of `check` about the rules."""
+    url = f"s3://{BUCKET}?endpoint={bucket.url}&pathStyle=true"
+    store = ("--target", url, "--cluster", "default/prod", "--credentials", "secrets/keys")
+    lines = command("check", *store, "--output", "json", config=None).json["lines"]
+    return next(line for line in lines if line["name"] == "lifecycle")
+
+
+def moved(when, storage_class):
+    """A transition."""
+    return f"<Transition>{when}<StorageClass>{storage_class}</StorageClass></Transition>"
+
+
+@pytest.mark.parametrize(
+    ("action", "state", "words"),
+    [
+        (moved("<Days>0</Days>", "DEEP_ARCHIVE"), "Warning", "to DEEP_ARCHIVE after 0 days"),
+        (moved("<Days>0</Days>", "GLACIER_IR") + moved("<Days>90</Days>", "GLACIER"), "Passed", "90 days"),
+        (moved("<Date>2020-01-01T00:00:00Z</Date>", "GLACIER"), "Warning", "by the date 2020-01-01"),
+        (
+            "<Expiration><Date>2099-01-01T00:00:00Z</Date></Expiration>",
+            "Warning",
+            "removes objects by the date",
+        ),
+    ],
+)
+def test_check_reads_transitions_and_dates(bucket, command, action, state, words):
+    """A rule that takes recent backups is a warning."""
+    bucket.rules = rule(action)
+    line = lifecycle_line(bucket, command)
+    assert (line["state"], words in line["words"]) == (state, True), line
+
+
+def printed_rules(command):
+    """The rules of `policy` as XML, and its notes."""
+    printed = command("policy", "lifecycle", "--output", "json").json["lifecycle"]
+    return printed["files"]["lifecycle.xml"], " ".join(printed["notes"])
+
+
+def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
+    """`policy`, `pin` and `check` warn. A pin that ends before the rule acts needs no warning."""
+    configure(world, bucket, retention={"maxAge": "300d"})
+    (key,) = old_backups(world, 1)
+    bucket.rules, notes = printed_rules(command)
+    assert "WARNING: the rule also deletes pinned backups" in notes
+    assert (command("pin", key, "--until", "1d").err, lifecycle_line(bucket, command)["state"]) == (
+        "",
+        "Passed",
+    )
+    assert "after 300 days, despite the pin" in command("pin", key).err
+    line = lifecycle_line(bucket, command)
+    assert (line["state"], f"the pin of {key}" in line["words"]) == ("Warning", True)
+
+
+def test_a_rule_with_the_tag_spares_pinned_backups(world, bucket, command):
+    """The backup, its receipt and the pin leave the rule. After `unpin` they are subject to it again."""
+    configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRES}}, retention={"maxAge": "300d"})
+    (key,) = old_backups(world, 1)
+    bucket.tags = dict.fromkeys((key, f"{key}.json"), tag_set(EXPIRY_TAG, EXPIRES))
+    bucket.rules, _ = printed_rules(command)
+    assert f"<Tag><Key>{EXPIRY_TAG}</Key><Value>{EXPIRES}</Value></Tag></And>" in bucket.rules
+    assert command("pin", key).err == ""
+    assert ["<Value>pinned</Value>" in bucket.tags[name] for name in world.files()] == [True] * 3
+    assert lifecycle_line(bucket, command)["state"] == "Passed"
+    assert command("unpin", key).err == ""
+    assert all(f"<Value>{EXPIRES}</Value>" in tags for tags in bucket.tags.values())
+
+
+@pytest.mark.parametrize("order", [("verify", "pin"), ("pin", "verify")], ids="-".join)
+def test_a_record_of_damage_stays_with_a_pinned_backup(world, bucket, command, order):
+    """Without it, the backup would count as good again."""
+    configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRES}})
+    (key,) = old_backups(world, 1)
+    (world.target / key).write_bytes(snapshot(9))
+    for name in order:
+        command(name, key)
+    (record,) = (name for name in world.files() if ".damaged-" in name)
+    assert "<Value>pinned</Value>" in bucket.tags[record]
+    assert command("unpin", key).code == 0
+    assert f"<Value>{EXPIRES}</Value>" in bucket.tags[record]
+
+
+# --- the region --------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("document", "secret", "variable", "of_bucket"),
+    [
+        ("", "eu-central-1", "eu-west-1", "eu-central-1"),
+        ("us-east-1", "", "eu-west-1", "eu-west-1"),
+        ("", "", "eu-west-1", "us-east-1"),
+        ("us-east-1", "eu-central-1", "", "us-east-1"),
+        ("ap-south-1", "eu-central-1", "eu-west-1", "ap-south-1"),
+    ],
+)
+def test_the_region(world, bucket, command, monkeypatch, document, secret, variable, of_bucket):
+    """The Secret and the environment replace the default, unless the bucket is in the default region."""
+    bucket.region = of_bucket
+    configure(world, bucket, {"region": document} if document else {})
+    (world.folder / "secrets" / "keys" / "region").write_text(secret)
+    monkeypatch.setenv("AWS_REGION", variable)
+    (key,) = old_backups(world, 1)
+    answer = command("verify", key)
+    assert answer.code == 0, answer.err
+    refused = [each for each in bucket.requests if f"/{of_bucket}/" not in each.headers["authorization"]]
+    assert len(refused) == (of_bucket == "us-east-1")
+
+
+@pytest.mark.usefixtures("bucket")
+def test_an_error_is_that_of_the_buckets_region(world, command, monkeypatch):
+    """The region of the pod does not hide what is wrong with a bucket in the default region."""
+    monkeypatch.setenv("AWS_REGION", "eu-west-1")
+
+    def answer(request):
+        right = "/us-east-1/" in request.headers["authorization"]
+        code = "SignatureDoesNotMatch" if right else "PermanentRedirect"
+        return HttpResponse(403 if right else 301, f"<Error><Code>{code}</Code></Error>")
+
+    with HttpServer(answer) as server:
+        configure(world, server)
+        assert "the secret key is not that of the access key" in command("list").complaint
