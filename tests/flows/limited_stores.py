@@ -8,7 +8,22 @@ from msgspec.structs import replace
 
 from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.testing.store import MemoryStore
+from bao_backup.ports import Store
+from bao_backup.testing.store import FaultyStore, MemoryStore
+
+
+class MisreadStore(FaultyStore):
+    """The first readings of one object arrive with a wrong last byte. The object itself stays whole."""
+
+    def __init__(self, store: Store, key: str, *, times: int) -> None:
+        super().__init__(store)
+        self._key = key
+        self._times = times
+
+    def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
+        body = b"".join(super().get(key, etag=etag))
+        wrong = key == self._key and self.calls.count(("get", key)) <= self._times
+        yield body[:-1] + bytes([body[-1] ^ 1]) if wrong else body
 
 
 class OverwritingStore(MemoryStore):

@@ -22,6 +22,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import failed, succeeded
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.schedule.expiry import earliest_first
 from bao_backup.executor.frame import run_framed
 from bao_backup.executor.retention import apply_retention
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
@@ -29,7 +30,7 @@ from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.catalog.sharing import describe_sharing
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
-from bao_backup.wiring import bao_of, run_keys_of, store_of
+from bao_backup.wiring import bao_of, expiries_of_location, expiry_of_signing_key, run_keys_of, store_of
 
 
 class RunOutcome(NamedTuple):
@@ -116,8 +117,15 @@ def execute_backup(
             warnings=settings.warnings + (flow.warnings if flow else ()),
         )
         return RunOutcome(result, error)
-    taken = replace(taken, warnings=settings.warnings + taken.warnings)
-    return RunOutcome(_finish(settings, taken, watch, store, bao, context, trusted), None)
+    server = bao.lifetimes()
+    taken = replace(taken, warnings=settings.warnings + taken.warnings + server.warnings)
+    result = _finish(settings, taken, watch, store, bao, context, trusted)
+    expiries = (
+        *server.expiries,
+        *expiries_of_location(settings.target, settings.credentials, environment),
+        *expiry_of_signing_key(settings, signing_key),
+    )
+    return RunOutcome(replace(result, expiries=earliest_first(expiries)), None)
 
 
 def _finish(
@@ -134,8 +142,8 @@ def _finish(
     Failures are only warnings now: the backup has succeeded.
     """
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
-    warnings += tuple(f"{area.name} lost {area.lost} of {area.entries_before} entries" for area in watch.lost)
-    backups, fault = _list_backups(settings.prefix, store)
+    warnings += tuple(area.loss_in_words for area in watch.lost)
+    backups, fault = _list_backups(settings.prefix, store, taken)
     if sharing := describe_sharing(store, of_one_slot(backups)):
         warnings += (sharing,)
     fault = watch.fault or fault
@@ -162,10 +170,10 @@ def _finish(
     return replace(result, shrunk=marked.rpartition("/")[2])
 
 
-def _list_backups(prefix: str, store: Store) -> tuple[tuple[StoredBackup, ...], str]:
+def _list_backups(prefix: str, store: Store, taken: CompletedBackup) -> tuple[tuple[StoredBackup, ...], str]:
     """The cluster's backups, or why they cannot be listed."""
     try:
-        return catalogue(store.list(prefix), prefix), ""
+        return catalogue(taken.listed or store.list(prefix), prefix), ""
     except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
         known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("list", error)
         return (), f"the backups were not listed: {known.why}"

@@ -9,9 +9,11 @@ from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.catalog.waiting import count_waiting
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.schedule.clocks import clock_offset
+from bao_backup.core.text import count_in_words
 from bao_backup.flows.backup import prune
 from bao_backup.flows.backup.retention import justified_plan, refuse_wrong_clock
 from bao_backup.flows.backup.run import CompletedBackup
@@ -34,8 +36,12 @@ def apply_retention(
     """
     clock, stop, reporter = context
     try:
+        if waiting := count_waiting(backups, policy, clock.now()):
+            some = count_in_words(waiting, "backup")
+            reporter.report(f"retention leaves {some} to a later run, which drops more at once")
+            return RetentionOutcome(kept=len(backups))
         cluster_id = taken.receipt.cluster.id
-        plan, unread = justified_plan(
+        plan, unread, receipts = justified_plan(
             store, backups, policy, clock.now(), cluster_id=cluster_id, trusted=trusted, stop=stop
         )
         if plan.dropped:
@@ -49,6 +55,8 @@ def apply_retention(
             stop,
             on_locked=lambda error: reporter.report(f"retention: {error.message}"),
             unread=unread,
+            receipts=receipts,
+            listed={stored.key for stored in taken.listed} if taken.listed else None,
         )
     except BaoBackupError as error:
         return RetentionOutcome(kept=0, failed=(error.why,))

@@ -22,7 +22,7 @@ from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.backup.prune import carry_out
 from bao_backup.flows.backup.run import CompletedBackup
-from bao_backup.flows.catalog.pins import pin_backup
+from bao_backup.flows.catalog.holds.pins import pin_backup
 from bao_backup.flows.catalog.verify import VerifyFlow
 from bao_backup.ports import Store
 
@@ -142,18 +142,20 @@ def test_a_start_beside_one_whose_backup_was_spoiled(calls: int) -> None:
 
 @pytest.mark.parametrize("calls", range(9))
 @pytest.mark.parametrize("between", range(3))
-def test_a_pin_beside_a_prune(tmp_path: Path, calls: int, between: int) -> None:
+@pytest.mark.parametrize("held", [False, True], ids=["read again", "held"])
+def test_a_pin_beside_a_prune(tmp_path: Path, calls: int, between: int, held: bool) -> None:
     """Whoever is told that the backup is pinned still has all of it afterwards, and its signature."""
     site = SignedSite(tmp_path)
     before = {name: site.body(name) for name in site.visible() if name.startswith(KEY)}
     (backup,) = (each for each in site.catalogue() if each.key == KEY)
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
+    receipts = {KEY: before[receipt_key(KEY)]} if held else {}
     turns = Turns([("prune", calls), ("pin", between), ("prune", 1), ("pin", ALL), ("prune", ALL)])
     ends = run_in_turns(
         site,
         turns,
         {
-            "prune": lambda store: carry_out(store, plan),
+            "prune": lambda store: carry_out(store, plan, receipts=receipts),
             "pin": lambda store: pin_backup(store, backup, FOREVER, b"{}"),
         },
     )

@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
+from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
@@ -20,6 +21,7 @@ from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.backup import prune
+from bao_backup.flows.backup.retention import justified_plan
 from bao_backup.flows.catalog.concurrent import CONCURRENCY
 from bao_backup.flows.catalog.verify import VerifyFlow
 from bao_backup.ports import Store
@@ -45,7 +47,9 @@ def pruned(
 ) -> RetentionOutcome:
     """Plan and carry out."""
     store = store or site.store
-    return prune.carry_out(store, plan_of(store, policy, site.clock.now()), batch=batch)
+    backups = catalogue(store.list(PREFIX), PREFIX)
+    plan, _, receipts = justified_plan(store, backups, policy, site.clock.now())
+    return prune.carry_out(store, plan, receipts=receipts, batch=batch)
 
 
 def test_what_the_policy_drops_goes_and_the_rest_stays() -> None:

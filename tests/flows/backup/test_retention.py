@@ -74,7 +74,7 @@ def test_backups_of_another_cluster_neither_count_nor_go() -> None:
     (ours,) = {receipt.cluster.id for receipt in receipts(site)} - {"another"}
     for cluster_id, expected in ((ours, {EARLIER, KEY}), ("another", {KEYS[1], KEYS[2]})):
         newest_only = RetentionPolicy(max_count=1)
-        plan, _ = justified_plan(site.store, backups, newest_only, site.clock.now(), cluster_id=cluster_id)
+        plan, *_ = justified_plan(site.store, backups, newest_only, site.clock.now(), cluster_id=cluster_id)
         assert {each.backup.key for each in plan.dropped} == expected
         others = [each.why for each in plan.kept if "another cluster" in each.why]
         assert len(others) == 3
@@ -85,7 +85,7 @@ def test_evidence_that_cannot_be_read_justifies_nothing() -> None:
     site = crowded()
     denied = StorageDeniedError("read", "403")
     store = FaultyStore(site.store, [Fault("get", denied, key=receipt_key(KEYS[3]), times=9)])
-    plan, unread = justified_plan(store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now())
+    plan, unread, _ = justified_plan(store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now())
     assert unread == {KEYS[3]: denied}
     assert {each.backup.key for each in plan.kept} == {KEYS[3], KEYS[2]}
 
@@ -94,7 +94,7 @@ def test_without_any_evidence_nothing_goes() -> None:
     """For any policy."""
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", StorageDeniedError("read", "403"), times=99)])
-    plan, unread = justified_plan(store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now())
+    plan, unread, _ = justified_plan(store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now())
     assert plan.dropped == ()
     assert set(unread) == GOOD
 

@@ -51,7 +51,7 @@ def test_an_old_backup_without_a_readable_receipt(spoil: Callable[[Site], None],
     site = crowded()
     backups = site.catalogue()
     spoil(site)
-    plan, _ = justified_plan(site.store, backups, OLD, site.clock.now())
+    plan, *_ = justified_plan(site.store, backups, OLD, site.clock.now())
     assert (EARLIER in {each.backup.key for each in plan.kept}) == stays
     assert KEY in {each.backup.key for each in plan.dropped}
 
@@ -70,7 +70,7 @@ def test_an_old_backup_whose_signature_cannot_be_read_now(tmp_path: Path) -> Non
     (signature,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
     for faults, stays in (([], False), ([Fault("get", DENIED, key=signature, times=9)], True)):
         store = FaultyStore(site.store, faults)
-        plan, _ = justified_plan(store, site.catalogue(), OLD, site.clock.now(), trusted=site.trusted())
+        plan, *_ = justified_plan(store, site.catalogue(), OLD, site.clock.now(), trusted=site.trusted())
         assert (KEY in {each.backup.key for each in plan.kept}) == stays
 
 
@@ -154,7 +154,7 @@ def test_whose_folder_it_is_when_nobody_says() -> None:
     """The newest receipt names the cluster: backups of another cluster stay."""
     site = crowded()
     rewrite(site, EARLIER, cluster=ClusterIdentity(namespace="default", name="prod", id="another"))
-    plan, _ = justified_plan(site.store, site.catalogue(), OLD, site.clock.now())
+    plan, *_ = justified_plan(site.store, site.catalogue(), OLD, site.clock.now())
     assert {each.backup.key for each in plan.dropped} == {KEY, *KEYS[:3]}
 
 

@@ -173,9 +173,9 @@ def test_name_of_standbys_only(
     openbao_cluster.kill(
         openbao_cluster.nodes[[node.process.running for node in openbao_cluster.nodes].index(True)]
     )
-    site.describe("service", openbao_cluster, in_folder.target(site), auth={"method": "token", "file": "/x"})
-    address = f"https://{SERVICE}:{PORT}"
-    job = site.job("service", addresses=(address,), deadline_seconds=3.0)
-    message = assert_failed(site.begin_job(job, with_hosts).wait(30), 3, "NoLeader")
+    address, auth = f"https://{SERVICE}:{PORT}", {"method": "token", "file": "/x"}
+    site.describe("service", openbao_cluster, in_folder.target(site), addresses=[address], auth=auth)
+    run = site.begin("backup", *site.source("service"), "--wait", "0s", inside=with_hosts)
+    message = assert_failed(run.wait(), 3, "NoLeader")
     for host in pods.values():
         assert f"{address} ({host}): " in message

@@ -143,7 +143,7 @@ def test_only_a_standby_is_reachable(full_cluster: RaftCluster, site: Site, in_b
     standby = full_cluster.standbys()[0]
     nobody = f"https://127.0.0.1:{free_ports(1)[0]}"
     site.describe("standby", full_cluster, in_bucket.target(site), addresses=[standby.url, nobody])
-    ended = site.begin_job(site.job("standby", deadline_seconds=3.0)).wait(20)
+    ended = site.run("backup", "standby", "--wait", "0s")
     message = assert_failed(ended, 3, "NoLeader")
     assert f"{standby.url}: standby" in message
     assert f"{nobody}: connection refused" in message
@@ -156,7 +156,7 @@ def test_all_nodes_are_sealed(full_openbao: RaftCluster, site: Site, in_bucket: 
     node = full_openbao.leader()
     site.describe("sealed", full_openbao, in_bucket.target(site))
     full_openbao.seal(node)
-    ended = site.begin_job(site.job("sealed", deadline_seconds=2.0)).wait(20)
+    ended = site.run("backup", "sealed", "--wait", "0s")
     assert f"{node.url}: sealed" in assert_failed(ended, 3, "NoLeader")
     run = site.begin_job(site.job("sealed"))
     wait_until("it waits", lambda: "sealed" in run.said, seconds=20)

@@ -30,12 +30,7 @@ def test_nothing_is_restarted(openbao: RaftCluster, site: Site, in_bucket: Bucke
     wait_until("a first backup", lambda: bool(proven(in_bucket)), seconds=30)
 
     minio.remove_user("of-yesterday")
-    wait_until(
-        "the old keys fail",
-        lambda: manager.status()[NAME].get("lastFailureReason") == "StorageLoginFailed",
-        seconds=30,
-        every=0.5,
-    )
+    wait_until("the old keys fail", lambda: manager.has_failed("StorageLoginFailed"), seconds=30)
     before = proven(in_bucket)
     new = minio.add_user("of-today", "secret-of-today", RIGHTS, [bucket])
     in_bucket.target(site, keys=new.keys)  # writes the Secret again
@@ -43,12 +38,7 @@ def test_nothing_is_restarted(openbao: RaftCluster, site: Site, in_bucket: Bucke
 
     token = (site.secrets / "bao-token" / "token").read_text()
     openbao.ask("PUT", "auth/token/revoke", {"token": token.strip()})
-    wait_until(
-        "the old token fails",
-        lambda: manager.status()[NAME].get("consecutiveFailures", 0) > 0,
-        seconds=30,
-        every=0.5,
-    )
+    wait_until("the old token fails", lambda: manager.has_failed("TokenUnknown"), seconds=30)
     before = proven(in_bucket)
     site.token(openbao)  # writes the Secret again
     wait_until("the new token is used", lambda: len(proven(in_bucket)) > len(before), seconds=30)

@@ -41,6 +41,12 @@ class Manager:
             return {}
         return {each["name"]: each["status"]["backup"] for each in ended.json["clusters"]}
 
+    def has_failed(self, reason: str) -> bool:
+        """Whether a run failed for this reason. After a slow run, the status shows missed slots."""
+        lines = map(json.loads, self.running.said.split("\n")[:-1])
+        failures = (line["message"] for line in lines if line.get("reason") == "BackupFailed")
+        return any(message.startswith(f"{reason}: ") for message in failures)
+
     def metrics(self) -> str:
         """The metrics for Prometheus."""
         text = client.request("GET", f"http://127.0.0.1:{self._port}/metrics").body.decode()
@@ -120,19 +126,25 @@ def test_failing_slots_are_counted_and_recovered_from(
     """Without a leader no run starts; with one the next slots succeed; status and metrics report it."""
     auth = site.token(openbao_cluster)
     name, place = "to-folder", places["to-folder"]
-    site.describe(name, openbao_cluster, place.target(site), auth=auth, schedule=EVERY)
+    # Seldom enough for a busy machine to finish a run between two slots.
+    when = {"schedule": "@every 10s", "activeDeadlineSeconds": 40}
+    site.describe(name, openbao_cluster, place.target(site), auth=auth, **when)
     manager = Manager(site)
-    wait_until("a first backup", lambda: len(proven(place)) == 1, seconds=30)
+    wait_until("a first backup", lambda: bool(proven(place)), seconds=30)
     for node in openbao_cluster.nodes:
         openbao_cluster.kill(node)
     # A run that is under way may still fail; then it is the preflight that waits for a leader.
-    wait_until("it waits", lambda: bool(manager.status()[name].get("waiting")), seconds=30, every=0.3)
-    assert manager.status()[name]["waiting"]["reason"] == "NoLeader"
+    wait_until(
+        "it waits for a leader",
+        lambda: (manager.status()[name].get("waiting") or {}).get("reason") == "NoLeader",
+        seconds=60,
+        every=1,
+    )
     before = proven(place)
     openbao_cluster.heal()
     wait_until("another backup", lambda: len(proven(place)) > len(before), seconds=30)
-    wait_until("it says so", lambda: manager.status()[name].get("consecutiveFailures", 0) == 0, seconds=10)
-    metrics = manager.metrics()
-    assert f'openbao_backup_consecutive_failures{{name="{name}",namespace="default"}} 0.0' in metrics
+    wait_until("it says so", lambda: manager.status()[name].get("consecutiveFailures", 0) == 0, seconds=30)
+    no_failure = f'openbao_backup_consecutive_failures{{name="{name}",namespace="default"}} 0.0'
+    wait_until("the metrics say so", lambda: no_failure in manager.metrics(), seconds=30)
     manager.running.signal(signal.SIGTERM)
     assert manager.running.wait(30).code == 0

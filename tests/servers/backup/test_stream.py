@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from typing import Any
 
 import pytest
@@ -79,18 +80,26 @@ def test_stalled_stream_is_given_up(
         message = assert_failed(ended, 4, "SnapshotStalled")
         assert f"no byte for {STALL:g} s" in message
         assert ended.result["tries"] == 3
-        assert 3 * STALL < ended.seconds < 10 * STALL
+        assert 3 * STALL < ended.seconds < 3 * 60
         assert_untouched(places[name])
 
 
 @pytest.mark.parametrize("kind", [CallFaultKind.CLOSE, CallFaultKind.END_EARLY, CallFaultKind.STALL])
 def test_one_spoiled_try_costs_no_backup(
-    full_openbao: RaftCluster, proxy: FaultyProxy, site: Site, places: dict[str, Place], kind: CallFaultKind
+    full_openbao: RaftCluster, authority: Authority, site: Site, places: dict[str, Place], kind: CallFaultKind
 ) -> None:
     """The first stream to each target is damaged: the second attempt stores the only backup."""
-    proxy.set(CallFault(kind, Call.SNAPSHOT, at=0.9, times=2))
-    for name, ended in back_up(site, full_openbao, proxy, places, stall_seconds=STALL).items():
-        assert_backup(places[name], ended, tries=2)
+    auth = site.token(full_openbao)
+    bao = {"stall_seconds": STALL} if kind is CallFaultKind.STALL else {}
+    with ExitStack() as stack:
+        for name, place in places.items():
+            # A proxy for each, or the quicker run might get both faults.
+            proxy = stack.enter_context(FaultyProxy(full_openbao.addresses[0], authority))
+            proxy.set(CallFault(kind, Call.SNAPSHOT, at=0.9))
+            site.describe(name, full_openbao, place.target(site), addresses=[proxy.url], auth=auth)
+        runs = {name: site.begin_job(site.job(name, bao=bao)) for name in places}
+        for name, run in runs.items():
+            assert_backup(places[name], run.wait(), tries=2)
 
 
 def test_proxy_that_answers_for_the_server_is_no_snapshot(

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from bao_backup.core.check.report import PROBE, probe_keys
 from bao_backup.core.errors.storage import BackupsMissingError, ObjectExistsError, StorageError
+from bao_backup.core.storage.probes import PROBE, probe_keys
 from bao_backup.ports import Store
 
 #: The warning for stores that overwrite an object despite the condition.
 OVERWRITES = (
     "the store ignores conditional writes: two starts of one run at the same moment could replace each"
-    " other's receipt; docs/stores.md says more"
+    " other's receipt; docs/reference/stores.md says more"
 )
 
 
@@ -28,6 +28,10 @@ def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> st
         BackupsMissingError: the folder is empty, but had backups.
         StorageError: a receipt cannot be written, so a backup would not count.
     """
+    if earlier.rpartition("/")[0] == prefix:
+        with suppress(StorageError):
+            store.head(earlier)
+            return ""  # that saves a listing
     try:
         if next(store.list(prefix), None) is not None:
             return ""
@@ -55,7 +59,8 @@ def creates_once(store: Store, key: str) -> bool:
     with suppress(ObjectExistsError):
         store.create(key, PROBE)
     try:
-        store.create(key, PROBE)
+        store.create(key, PROBE.upper())  # a retried request with the same bytes would count as written
     except ObjectExistsError:
         return True
+    store.create(key, PROBE)
     return False

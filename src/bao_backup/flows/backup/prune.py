@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Set as AbstractSet
 from datetime import datetime
 from types import MappingProxyType
 from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import parse_attestation_key, receipt_key
+from bao_backup.core.catalog.holds import RELEASES
+from bao_backup.core.catalog.names import named_statements, receipt_key
 from bao_backup.core.catalog.receipt import locked_until
 from bao_backup.core.catalog.retention import Plan
 from bao_backup.core.errors.base import BaoBackupError, InternalError
@@ -21,6 +22,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.flows.backup.changes import check_newest_kept, find_pinned, list_between
+from bao_backup.flows.backup.orphans import delete_orphaned_statements
 from bao_backup.flows.backup.receipts import check_deleted, read_receipts
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.concurrent import concurrently
@@ -42,7 +44,7 @@ def _ignore(_error: BaoBackupError) -> None:
     """Ignore the error, because the outcome contains it."""
 
 
-def carry_out(
+def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     store: Store,
     plan: Plan,
     stop: Cancellation | None = None,
@@ -50,6 +52,8 @@ def carry_out(
     on_failure: Callable[[BaoBackupError], None] = _ignore,
     on_locked: Callable[[BaoBackupError], None] = _ignore,
     unread: Mapping[str, BaoBackupError] = MappingProxyType({}),
+    receipts: Mapping[str, bytes] = MappingProxyType({}),
+    listed: AbstractSet[str] | None = None,
     batch: int = BATCH,
 ) -> RetentionOutcome:
     """Delete the backups that the plan drops. A refused deletion does not stop the others.
@@ -65,6 +69,8 @@ def carry_out(
         on_failure: gets the error of each backup that could not be deleted.
         on_locked: gets an error for each backup that its receipt shows as locked. This is not a failure.
         unread: errors of backups that are kept only because their receipts could not be read: failures, too.
+        receipts: receipts that were read for the plan, by backup. The others are read here.
+        listed: the keys of the folder when the plan was made. None: it is listed again for leftovers.
         batch: how many backups are deleted together.
     """
     dropped: list[str] = []
@@ -76,7 +82,7 @@ def carry_out(
     dropped_backups = [decision.backup for decision in plan.dropped]
     for start in range(0, len(dropped_backups), batch):
         backups = dropped_backups[start : start + batch]
-        left = _drop(store, backups, plan, stop)
+        left = _drop(store, backups, plan, receipts, stop)
         for backup in backups:
             error = left.errors.get(backup.key)
             if backup.key in left.locked:
@@ -88,7 +94,7 @@ def carry_out(
                 failed.append(f"{backup.key}: {error.why}")
                 on_failure(error)
     if dropped:
-        _delete_orphaned_statements(store, dropped[0].rpartition("/")[0])
+        delete_orphaned_statements(store, dropped[0].rpartition("/")[0], plan.made, listed)
     return RetentionOutcome(
         kept=len(plan.kept) + locked + len(failed) - len(unread),
         dropped=tuple(dropped),
@@ -96,9 +102,17 @@ def carry_out(
     )
 
 
-def _drop(store: Store, backups: Sequence[StoredBackup], plan: Plan, stop: Cancellation | None) -> _Left:
+def _drop(
+    store: Store,
+    backups: Sequence[StoredBackup],
+    plan: Plan,
+    held: Mapping[str, bytes],
+    stop: Cancellation | None,
+) -> _Left:
     """Delete the backups. Returns those that still exist, with the reason."""
-    receipts, unread = read_receipts(store, [backup.key for backup in backups if backup.proven], stop)
+    proven = [backup.key for backup in backups if backup.proven]
+    receipts, unread = read_receipts(store, [key for key in proven if key not in held], stop)
+    receipts |= {key: held[key] for key in proven if key in held}
     if (ending := _ending(stop) or _change(store, plan)) is not None:
         return _Left({backup.key: ending for backup in backups})
     locked = _still_locked(store, receipts, plan.made)
@@ -158,9 +172,10 @@ def _delete_without_receipts(
 def _delete_attestations(store: Store, backups: Sequence[StoredBackup]) -> dict[str, StorageError]:
     """Delete the statements about the backups. Returns the errors by backup.
 
-    A locked statement does not prevent the deletion of its backup. A later prune deletes it.
+    A locked statement does not prevent the deletion of its backup. A later prune deletes it, and the
+    trace of `accept` and `unpin`.
     """
-    backup_of = {key: backup.key for backup in backups for key in backup.attestations}
+    backup_of = {key: backup.key for backup in backups for key in backup.attestations if not _is_release(key)}
     kept = store.delete_many(list(backup_of)) if backup_of else {}
     return {backup_of[key]: error for key, error in kept.items() if not isinstance(error, ObjectLockedError)}
 
@@ -256,9 +271,5 @@ def _not_written_back(error: BaoBackupError, second: BaoBackupError) -> BaoBacku
     return type(error)(error.doing, why, hint=hint, details=error.details)
 
 
-def _delete_orphaned_statements(store: Store, folder: str) -> None:
-    """Delete statements without a backup: a lock kept them longer, or somebody pinned it too late."""
-    with suppress(StorageError):
-        keys = {stored.key for stored in store.list(folder)}
-        named = ((key, parse_attestation_key(key)) for key in keys)
-        store.delete_many([key for key, name in named if name is not None and name.backup not in keys])
+def _is_release(key: str) -> bool:
+    return bool(named_statements([key], RELEASES))

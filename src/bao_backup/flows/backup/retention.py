@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -13,11 +13,17 @@ from bao_backup.core.catalog.doubts import Doubt, doubt_about
 from bao_backup.core.catalog.receipt import Receipt, decode_receipt
 from bao_backup.core.catalog.retention import Plan, plan_retention
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.check.report import probe_keys
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.storage import StorageClockError, StorageDeniedError, StorageError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    StorageClockError,
+    StorageDeniedError,
+    StorageError,
+)
 from bao_backup.core.errors.verification import ReceiptVersionError, UntrustedBackupError, VerificationError
 from bao_backup.core.schedule.clocks import clock_offset
+from bao_backup.core.storage.probes import probe_keys
+from bao_backup.core.storage.settings import MIB
 from bao_backup.core.text import duration_in_words
 from bao_backup.flows.backup.receipts import read_receipts
 from bao_backup.flows.cancellation import Cancellation
@@ -28,14 +34,19 @@ from bao_backup.ports import Clock, Store
 #: If the clocks differ by more than this, nothing is deleted: with a fast clock, every backup looks old.
 CLOCKS_AGREE = timedelta(minutes=1)
 #: Receipts in memory at the same time.
-BATCH = 1000
+BATCH = 500
+#: Bytes of receipts that are held, to be written back if a deletion fails. The others are read again.
+HELD = 8 * MIB
 
 
 class JustifiedPlan(NamedTuple):
-    """A plan whose deletions are justified by receipts, and the receipts that could not be read, by key."""
+    """A plan whose deletions are justified by receipts."""
 
     plan: Plan
+    #: The errors of receipts that could not be read, by backup.
     unread: dict[str, BaoBackupError]
+    #: The receipts of backups to delete, as far as they fit into `HELD`.
+    receipts: dict[str, bytes]
 
 
 def justified_plan(
@@ -59,16 +70,16 @@ def justified_plan(
     doubts: dict[str, Doubt] = {}
     unread: dict[str, BaoBackupError] = {}
     read: set[str] = set()
-    while True:
-        plan = plan_retention(backups, policy, now, doubts)
-        keys = [key for key in plan.evidence if key not in read][:BATCH]
-        if not keys:
-            return JustifiedPlan(plan, unread)
+    held: dict[str, bytes] = {}
+    plan = plan_retention(backups, policy, now)
+    while keys := [key for key in plan.evidence if key not in read][:BATCH]:
         read.update(keys)
         bodies, errors = read_receipts(store, keys, stop)
         if stop is not None:
             stop.raise_if_cancelled()
-        unread |= errors
+        dropped = {decision.backup.key for decision in plan.dropped}
+        unread |= _failures(errors, dropped)
+        _hold(held, {key: body for key, body in bodies.items() if body and key in dropped})
         receipts: list[Receipt] = []
         for key in keys:
             found = _decoded(key, bodies.get(key), errors.get(key))
@@ -83,6 +94,26 @@ def justified_plan(
                 receipts.append(found)
         if trusted:
             doubts |= _unsigned(store, receipts, trusted)
+        if not doubts.keys().isdisjoint(keys):
+            plan = plan_retention(backups, policy, now, doubts)
+    return JustifiedPlan(plan, unread, held)
+
+
+def _hold(held: dict[str, bytes], more: Mapping[str, bytes]) -> None:
+    if sum(map(len, (*held.values(), *more.values()))) <= HELD:
+        held |= more
+
+
+def _failures(
+    errors: Mapping[str, BaoBackupError], dropped: Container[str]
+) -> Iterator[tuple[str, BaoBackupError]]:
+    """The errors that are failures of retention. An archived receipt is one only if its backup should go."""
+    for key, error in errors.items():
+        if not isinstance(error, ObjectArchivedError):
+            yield key, error
+        elif key in dropped:
+            why = "its receipt is archived, so it is kept: thaw it, or let a rule of the store expire it"
+            yield key, ObjectArchivedError(error.doing, why, hint=error.hint)
 
 
 def _unsigned(store: Store, receipts: Sequence[Receipt], trusted: Sequence[PublicKey]) -> dict[str, Doubt]:
@@ -146,7 +177,7 @@ def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, r
             key, _ = probe_keys(prefix, number)
             hint = (
                 f"allow these credentials to write, read and delete {key.rpartition('-')[0]}-*; "
-                "bao-backup policy store --for prune prints all rights"
+                "bao-backup policy store --for prune prints all permissions"
             )
         raise type(error)("apply the retention policy", why, hint=hint, details=error.details) from error
     refuse_wrong_clock(offset, "store")

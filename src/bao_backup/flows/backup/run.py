@@ -30,14 +30,18 @@ from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedEr
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import ArchiveReader
+from bao_backup.core.storage.objects import Stored
+from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Value
 from bao_backup.flows.backup.stored_backup import BackupObject, confirm_listed
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.early_end import explain_early_end
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.digest import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited, transfer
-from bao_backup.ports import Bao, SnapshotStream, Store
+from bao_backup.ports import Bao, Store
+from bao_backup.ports.bao import CheckedSnapshot
 
 #: Seconds to wait after a refusal by a quota, if the server names no time.
 THROTTLED_PAUSE = 15.0
@@ -60,6 +64,8 @@ class CompletedBackup(Value, frozen=True, kw_only=True):
     #: Whether another start of this run had made it already.
     found: bool = False
     warnings: tuple[str, ...] = ()
+    #: The objects of the folder after the receipt was written. None: the store did not list them.
+    listed: tuple[Stored, ...] | None = None
 
 
 class BackupFlow:
@@ -90,6 +96,7 @@ class BackupFlow:
         self._login_is_borrowed = log_in is not None
         self._call_login = log_in or bao.login
         self._leader_may_be_another = False
+        self._stream_started = context.clock.now()
         self._own = BackupObject(settings, store, context, signing_key, watch)
         #: The number of attempts so far.
         self.attempts = 0
@@ -109,8 +116,10 @@ class BackupFlow:
             receipt, found = self._take()
         if found:
             self._context.reporter.report(f"{receipt.key} exists already, with its receipt")
-        confirm_listed(self._store, self._settings.prefix, receipt.key, self._context.cancellation)
-        return CompletedBackup(receipt=receipt, attempts=self.attempts, found=found, warnings=self.warnings)
+        listed = confirm_listed(self._store, self._settings.prefix, receipt.key, self._context.cancellation)
+        return CompletedBackup(
+            receipt=receipt, attempts=self.attempts, found=found, warnings=self.warnings, listed=listed
+        )
 
     def _take(self) -> tuple[Receipt, bool]:
         """Return the receipt, and whether another start of this run wrote it."""
@@ -126,24 +135,27 @@ class BackupFlow:
                     if found is None:
                         raise
                     return found, True
+                except StorageError as error:
+                    if not error.restartable or self.attempts >= self._retry.attempts:
+                        raise
+                    self._wait_for_retry(error)
                 except (SnapshotError, ArchiveError) as failure:
-                    error = self._explain(failure, leader)
+                    explained = self._explain(failure, leader)
                     self._leader_may_be_another = True
                     self._context.cancellation.raise_if_cancelled()
-                    if not error.transient or self.attempts >= self._retry.attempts:
-                        raise error from failure.__cause__
-                    self._context.reporter.report(
-                        f"attempt {self.attempts} failed ({error.why}); trying again"
-                    )
-                    self._context.cancellation.wait(self._pause(error))
+                    if not explained.transient or self.attempts >= self._retry.attempts:
+                        raise explained from failure.__cause__
+                    self._wait_for_retry(explained)
         finally:
             self._revoke(leader)
 
-    def _pause(self, error: BaoBackupError) -> float:
-        """Seconds until the next attempt. After a refusal by a quota, the server names the time."""
+    def _wait_for_retry(self, error: BaoBackupError) -> None:
+        """Report the failure, and pause. After a refusal by a quota, the server names the time."""
+        self._context.reporter.report(f"attempt {self.attempts} failed ({error.why}); trying again")
+        pause = self._retry.pause
         if isinstance(error, ServerThrottledError):
-            return error.retry_after or THROTTLED_PAUSE
-        return self._retry.pause
+            pause = error.retry_after or THROTTLED_PAUSE
+        self._context.cancellation.wait(pause)
 
     def _explain(self, error: SnapshotError | ArchiveError, leader: Leader | None) -> BaoBackupError:
         if leader is not None and isinstance(error, ArchiveTruncatedError):
@@ -172,11 +184,10 @@ class BackupFlow:
         self._context.cancellation.raise_if_cancelled()
         self.attempts += 1
         stream = self._begin(leader)
-        stream_started = self._context.clock.now()
-        reader = ArchiveReader()
+        self._stream_started = self._context.clock.now()
         with closing(stream), self._context.cancellation.closing(stream.close):
             self._context.reporter.report(f"streaming into {self._store.location}/{self._settings.key}")
-            chunks = self._proven(stream, reader)
+            chunks = self._proven(stream)
             stored, contents = transfer(
                 self._store,
                 self._settings.key,
@@ -186,8 +197,14 @@ class BackupFlow:
                 self._limit(),
             )
         stored = self._own.check(stored, contents)
+        self._own.warnings += stream.leader_check.warnings
         return self._own.write_receipt(
-            leader, stored, contents, started=started, stream_started=stream_started
+            leader,
+            stored,
+            contents,
+            started=started,
+            stream_started=self._stream_started,
+            leader_check=stream.leader_check,
         )
 
     def _limit(self) -> Limit | None:
@@ -199,7 +216,7 @@ class BackupFlow:
             self._context.cancellation.wait,
         )
 
-    def _begin(self, leader: Leader) -> SnapshotStream:
+    def _begin(self, leader: Leader) -> CheckedSnapshot:
         """Log in if necessary, and begin the stream."""
         fresh = not self._logged_in
         if fresh:
@@ -229,14 +246,20 @@ class BackupFlow:
             raise LoginError(error.doing, error.why, hint=hint) from error
         self._logged_in = True
 
-    def _proven(self, stream: SnapshotStream, reader: ArchiveReader) -> Proven:
+    def _proven(self, stream: CheckedSnapshot) -> Proven:
         """Yield the stream's chunks, each checked by the archive reader. Returns the verified contents."""
-        for chunk in stream:
-            self._context.cancellation.raise_if_cancelled()
-            reader.feed(chunk)
-            self._context.reporter.progress(reader.size)
-            yield chunk
-        contents = reader.finish()
+        with closing(BackgroundDigest()) as digest:
+            reader = ArchiveReader(digest=digest)
+            for chunk in stream:
+                self._context.cancellation.raise_if_cancelled()
+                if stream.dropped and not reader.size:
+                    self._stream_started = self._context.clock.now()  # this snapshot was requested later
+                    dropped = count_in_words(stream.dropped, "snapshot")
+                    self._context.reporter.report(f"dropped {dropped} without the leader's data")
+                reader.feed(chunk)
+                self._context.reporter.progress(reader.size)
+                yield chunk
+            contents = reader.finish()
         self._refuse_to_overwrite()
         yield contents
 

@@ -25,11 +25,13 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, StoredDiffersError, VerificationError
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.backup.first_run import try_receipt
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.attestations import record_reading
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.catalog.read import compare, read_receipt, read_whole
 from bao_backup.flows.catalog.signatures import sign_receipt
@@ -46,7 +48,11 @@ LIST_PAUSE = 1.0
 #: The warning for stores that do not support conditional writes.
 UNCONDITIONAL = (
     "the store refuses conditional writes: two starts of one run at the same moment could replace each"
-    " other's receipt; docs/stores.md says more"
+    " other's receipt; docs/reference/stores.md says more"
+)
+NO_LOCK = (
+    "s3.objectLock is set, but the backup has no known lock: give the bucket a default retention, and the"
+    " identity the right s3:GetObjectRetention"
 )
 
 
@@ -66,6 +72,8 @@ class BackupObject:
         self._context = context
         self._signing_key = signing_key
         self._watch = watch
+        #: Whether `find` saw an unfit backup with a receipt under this key.
+        self._replaces = False
         #: Warnings for people.
         self.warnings: list[str] = []
 
@@ -83,7 +91,9 @@ class BackupObject:
             raise
         except VerificationError as error:
             self._context.reporter.report(f"{error}: it will be replaced")
+            self._replaces = True
             return None
+        self._replaces = True
         if body.size != receipt.size:
             self._context.reporter.report(
                 f"{body.key} has {body.size} bytes, its receipt says {receipt.size}: both will be replaced"
@@ -119,6 +129,9 @@ class BackupObject:
         stores change it later.
         """
         doing = f"check {self._store.location}/{self._settings.key}"
+        options = self._settings.target.s3
+        if options and options.object_lock and stored.locked_until is None:
+            self.warnings.append(NO_LOCK)
         head = self._store.head(self._settings.key)
         if not _same(stored, head):
             self._check_same_data(head, contents, doing)
@@ -163,6 +176,7 @@ class BackupObject:
         *,
         started: datetime,
         stream_started: datetime,
+        leader_check: LeaderCheck,
     ) -> Receipt:
         """Write the receipt of the backup. This is the last step. Both times are those of the run.
 
@@ -183,6 +197,7 @@ class BackupObject:
                 trigger=self._settings.trigger,
                 cluster=identity_of(self._settings.namespace, self._settings.name, leader),
                 snapshot=contents.meta,
+                leader_check=leader_check,
                 members=contents.members,
                 inventory=contents.inventory,
                 verification=Verification(level=self._settings.verify, time=finished),
@@ -190,19 +205,40 @@ class BackupObject:
                 locked_until=stored.locked_until,
                 tool=f"bao-backup {__version__}",
             )
-            if self._watch is not None:
-                receipt = self._watch.compare(receipt)
-            if self._signing_key is not None:
-                backups = catalogue(self._store.list(self._settings.prefix), self._settings.prefix)
-                sign_receipt(self._store, receipt, backups, self._signing_key)
+            receipt = self._compare_and_sign(receipt)
             self._put_receipt_or_delete_backup(receipt, stored)
             head = self._store.head(receipt.key)
             if _same(stored, head):
+                if self._replaces:
+                    self._verify_replacement(head, receipt)
                 return receipt
             # Another start replaced the backup after this one checked it. That start may have ended since,
             # and the receipt belongs to the replaced backup. So this start verifies the present object.
             self._context.reporter.report(f"{head.key} was replaced by another start of this run: reading it")
             stored, contents = head, read_whole(self._store, head, self._context)
+
+    def _compare_and_sign(self, receipt: Receipt) -> Receipt:
+        """Both need the backups before this one, and share a listing."""
+        backups = None
+        if self._watch is not None:
+            receipt = self._watch.compare(receipt)
+            backups = self._watch.backups
+        if self._signing_key is not None:
+            if backups is None:
+                backups = catalogue(self._store.list(self._settings.prefix), self._settings.prefix)
+            sign_receipt(self._store, receipt, backups, self._signing_key)
+        return receipt
+
+    def _verify_replacement(self, stored: Stored, receipt: Receipt) -> None:
+        """Read the new object, and record that: until then, damage found in the old one counts for it."""
+        try:
+            compare(receipt, read_whole(self._store, stored, self._context))
+            now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
+            record_reading(self._store, stored, receipt.sha256, now, self._signing_key)
+        except (StorageError, VerificationError) as error:
+            self.warnings.append(
+                f"{stored.key} replaced a backup; run verify, since this failed: {error.why}"
+            )
 
     def _put_receipt_or_delete_backup(self, receipt: Receipt, stored: Stored) -> None:
         """Write the receipt. If that fails, delete the object: each retry would leave another one."""
@@ -271,17 +307,18 @@ def _same(stored: Stored, head: Stored) -> bool:
     return stored.etag is None or head.etag is None or stored.etag == head.etag
 
 
-def confirm_listed(store: Store, prefix: str, key: str, stop: Cancellation) -> None:
-    """Check that listings of the folder contain the backup. Otherwise no other command finds it.
+def confirm_listed(store: Store, prefix: str, key: str, stop: Cancellation) -> tuple[Stored, ...] | None:
+    """Return a listing of the folder that contains the backup. Otherwise no other command finds it.
 
-    Nothing is checked without the right to list. Raises StorageError if the backup is missing.
+    None if the store does not list: then nothing is checked. Raises StorageError if the backup is missing.
     """
     for _ in range(LIST_ATTEMPTS):
         try:
-            if any(stored.key == key for stored in store.list(prefix)):
-                return
+            listed = tuple(store.list(prefix))
         except StorageError:
-            return
+            return None
+        if any(stored.key == key for stored in listed):
+            return listed
         stop.wait(LIST_PAUSE)
     raise StorageError(
         f"list {store.location}/{prefix}",

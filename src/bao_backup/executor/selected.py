@@ -1,0 +1,108 @@
+"""An open target, and one cluster's backups in it: what commands and tasks work on."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import ClusterBackups, catalogue, catalogue_of_all
+from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.documents.target import Target
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.flows.catalog.find import find_backup, find_readable
+from bao_backup.flows.catalog.source import Recorder
+from bao_backup.ports import Store
+from bao_backup.terminal.progress import LogReporter
+
+
+@dataclass(frozen=True)
+class OpenTarget:
+    """An open store, with its settings."""
+
+    store: Store
+    #: The settings of the store.
+    target: Target
+    credentials: CredentialFiles
+    #: Whether listings tell which backups are archived. That is slower.
+    tiers: bool = False
+
+    def objects(self, prefix: str) -> Iterator[Stored]:
+        """List the objects below the folder."""
+        return self.store.list_tiers(prefix) if self.tiers else self.store.list(prefix)
+
+    @property
+    def path_prefix(self) -> str:
+        """The folders before the namespace in each key, without surrounding slashes."""
+        return self.target.path_prefix.strip("/")
+
+    @property
+    def location(self) -> str:
+        """The location for messages, such as "s3://bucket/prefix"."""
+        return f"{self.store.location}/{self.path_prefix}".rstrip("/")
+
+    def clusters(self) -> tuple[ClusterBackups, ...]:
+        """Every cluster's backups, from one LIST. Clusters below a longer path prefix come last."""
+        return catalogue_of_all(self.objects(self.path_prefix), self.path_prefix)
+
+
+@dataclass(frozen=True)
+class SelectedBackups:
+    """One cluster's backups in an open target."""
+
+    target: OpenTarget
+    namespace: str
+    name: str
+    #: The document's policy. None without a document or a policy.
+    retention: RetentionPolicy | None = None
+    #: The keys that may sign backups. Empty: receipts need no signature.
+    trusted: tuple[PublicKey, ...] = ()
+    #: The file of the key that signs. Empty where signing is not configured, or its key is not here.
+    signing_file: str = ""
+    #: The settings of a run for this cluster. None without a document.
+    settings: RunSettings | None = None
+    #: The backups, if they were listed already to find the cluster.
+    listed: tuple[StoredBackup, ...] | None = None
+
+    @property
+    def store(self) -> Store:
+        """The open store."""
+        return self.target.store
+
+    @property
+    def prefix(self) -> str:
+        """The folder of the backups in the store."""
+        return cluster_prefix(self.target.path_prefix, self.namespace, self.name)
+
+    @property
+    def signing_key(self) -> SigningKey | None:
+        """The key that signs statements about the backups. Raises ConfigurationError for a wrong key."""
+        if not self.signing_file:
+            return None
+        from bao_backup.adapters.keys.ed25519 import read_signing_key
+
+        return read_signing_key(Path(self.signing_file))
+
+    def backups(self) -> tuple[StoredBackup, ...]:
+        """The cluster's backups, newest first, from one LIST."""
+        if self.listed is not None:
+            return self.listed
+        return catalogue(self.target.objects(self.prefix), self.prefix)
+
+    def find(self, key: str) -> StoredBackup:
+        """The backup that `key` names, or "latest". Raises as `flows.catalog.find.find_backup`."""
+        return find_backup(self.store, self.prefix, self.backups(), key, self.trusted, LogReporter())
+
+    def find_readable(self, key: str) -> StoredBackup:
+        """As `find`, or else another tool's snapshot with this key."""
+        return find_readable(self.store, self.prefix, self.backups(), key, self.trusted, LogReporter())
+
+    @property
+    def recorder(self) -> Recorder:
+        """How damage of these backups is recorded."""
+        return Recorder(self.target.target, lambda: self.signing_key)

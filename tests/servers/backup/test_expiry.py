@@ -1,0 +1,101 @@
+"""Runs and checks report when the credentials of a real server end."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from tests.harness.certificates import Authority
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.logins import allow_snapshots, enable_approle
+
+from bao_backup.adapters.keys.ed25519 import generate_key
+
+pytestmark = pytest.mark.servers
+
+HOUR = 3600
+
+
+def hours_left(ended):
+    """The rounded hours until each credential of the result ends."""
+    now = datetime.now(UTC)
+    return {
+        each["subject"]: round((datetime.fromisoformat(each["time"]) - now).total_seconds() / HOUR)
+        for each in ended.result["expiries"]
+    }
+
+
+def warned(ended):
+    """The names and texts of a check's warnings."""
+    assert ended.code == 0, ended.out
+    return [(line["name"], line["words"]) for line in ended.json["lines"] if line["state"] == "Warning"]
+
+
+def by_token(site, cluster, in_bucket, **asked):
+    """Describe a daily cluster with a token of these properties."""
+    created = cluster.ask("PUT", "auth/token/create", {"policies": [allow_snapshots(cluster)], **asked})
+    secret = site.secret("short", token=created["auth"]["client_token"])
+    auth = {"method": "token", "secretRef": {"name": secret}}
+    site.describe("prod", cluster, in_bucket.target(site), auth=auth, schedule="@daily")
+
+
+@pytest.mark.parametrize(
+    ("asked", "hours", "warns"),
+    [
+        ({"ttl": "2h"}, 2, True),
+        ({"period": "72h"}, 72, False),
+        ({"period": "72h", "explicit_max_ttl": "100h"}, 100, True),
+    ],
+    ids=["short", "periodic", "periodic with a limit"],
+)
+def test_the_end_of_a_token(site, openbao, in_bucket, asked, hours, warns):
+    """A token that each run renews raises no warning."""
+    by_token(site, openbao, in_bucket, **asked)
+    ended = site.backup("prod")
+    assert hours_left(ended)["Token"] == hours
+    assert ("warning: the token expires at" in ended.err) is warns
+    lines = warned(site.run("check", "prod", "--output", "json"))
+    assert [name for name, _ in lines] == (["login"] if warns else [])
+
+
+def test_a_token_that_may_not_look_itself_up_still_backs_up(site, openbao, in_bucket):
+    """Earlier versions printed such a policy. The run says what it cannot know."""
+    by_token(site, openbao, in_bucket, ttl="2h", no_default_policy=True)
+    ended = site.backup("prod")
+    assert ended.code == 0
+    assert "Token" not in hours_left(ended)
+    assert "auth/token/lookup-self" in json.dumps(ended.result["warnings"])
+
+
+def test_the_ends_of_certificates_and_of_the_signing_key(site, in_bucket, server_binary, tmp_path):
+    """The login's own token is new in each run, and a CA of the bundle that is not used does not count."""
+    authority, unused = Authority(tmp_path / "ca", days=2), Authority(tmp_path / "old", "old", days=1)
+    bundle, client = tmp_path / "bundle.crt", authority.issue("client", days=3)
+    bundle.write_text(unused.ca_file.read_text() + authority.ca_file.read_text())
+    key, trusted_until = generate_key(), datetime.now(UTC) + timedelta(days=4)
+    with RaftCluster(tmp_path / "bao", server_binary, authority=authority) as cluster:
+        role = enable_approle(cluster, [allow_snapshots(cluster)])
+        secret = site.secret("approle", role_id=role.role_id, secret_id=role.secret_id)
+        files = {"caFile": bundle, "clientCertFile": client.certificate, "clientKeyFile": client.key}
+        site.describe(
+            "prod",
+            cluster,
+            in_bucket.target(site),
+            auth={"method": "approle", "secretRef": {"name": secret}},
+            connection={name: str(file) for name, file in files.items()},
+            schedule="@daily",
+            signing={"secretRef": {"name": site.secret("signing", **{"signing.key": key.private.decode()})}},
+            trustedKeys=[
+                {"publicKey": key.public.decode().splitlines()[1], "notAfter": trusted_until.isoformat()}
+            ],
+        )
+        expected = {"CA": 48, "ClientCertificate": 72, "SigningKey": 96, "ServerCertificate": 3650 * 24}
+        assert hours_left(site.backup("prod")) == expected
+        checked = site.run("check", "prod", "--output", "json")
+    assert hours_left(checked) == expected
+    assert [words.partition(" expires")[0] for _, words in warned(checked)] == [
+        "the CA of the server's certificate",
+        "the client certificate",
+        "the trust in the signing key",
+    ]
