@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -9,31 +11,59 @@ from tests.cli.conftest import Command
 from tests.core.snapshot.archives import GENUINE
 
 
-def program(folder: Path, version: str) -> str:
-    """A program that reports the version of OpenBao, but is not a server."""
-    file = folder / "bao"
-    file.write_text(f"#!/bin/sh\necho 'OpenBao v{version} (0123), built 2026-01-01'\n")
+def program(folder: Path, version: str, product: str = "OpenBao") -> str:
+    """A program that reports a version, but is not a server."""
+    folder.mkdir(exist_ok=True)
+    file = folder / ("bao" if product == "OpenBao" else "vault")
+    file.write_text(f"#!/bin/sh\necho '{product} v{version} (0123), built 2026-01-01'\n")
     file.chmod(0o755)
     return str(file)
+
+
+@pytest.fixture
+def temporary(tmp_path, monkeypatch):
+    """TMPDIR for this test alone: others start servers in the system's at the same time."""
+    folder, before = tmp_path / "tmp", tempfile.gettempdir()
+    folder.mkdir()
+    monkeypatch.setenv("TMPDIR", str(folder))
+    tempfile.tempdir = None  # it is cached
+    yield folder
+    tempfile.tempdir = before
 
 
 @pytest.mark.parametrize(
     ("version", "code", "error"),
     [
-        ("1.9.0", 1, "DrillServerMissing: find a server for the drill: the backup is of version 2.0.0"),
+        ("1.9.0", 1, "DrillServerMissing: find a server for the drill: the backup is of OpenBao 2.0.0"),
         ("none", 1, "DrillServerMissing: ask "),
-        ("2.7.2", 6, "needs shared libraries: use a release that is one static file"),
+        ("2.7.2", 1, "it is a launcher, and the program behind it was not found"),
     ],
 )
 def test_a_server_that_cannot_take_part(
-    command: Command, tmp_path: Path, version: str, code: int, error: str
+    command: Command, tmp_path: Path, temporary: Path, version: str, code: int, error: str
 ) -> None:
-    """Wrong versions, other programs and dynamic programs have their own errors, and nothing is left."""
-    before = set(Path("/tmp").glob("bao-backup-drill-*"))
+    """Wrong versions, other programs and launchers of nothing have their own errors, and nothing is left."""
     answer = command("drill", str(GENUINE), "--server-binary", program(tmp_path, version), config=None)
     assert (answer.code, answer.out) == (code, "")
     assert error in answer.err
-    assert set(Path("/tmp").glob("bao-backup-drill-*")) <= before
+    assert not list(temporary.iterdir())
+
+
+def test_the_path_is_searched_for_the_product_of_the_backup(
+    command: Command, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The other product, an older release and a broken program are passed over, and named if none fits."""
+    unfit = [program(tmp_path / "a", "2.0.1", "Vault"), program(tmp_path / "b", "1.9.0")]
+    unfit.append(program(tmp_path / "c", "none"))
+    path = ":".join(str(Path(each).parent) for each in unfit)
+    (tmp_path / "a/unshare").symlink_to(shutil.which("unshare"))
+    monkeypatch.setenv("PATH", path)
+    answer = command("drill", str(GENUINE), config=None)
+    assert (answer.code, [each for each in unfit if each not in answer.err]) == (1, [])
+    assert "install OpenBao; to check a migration, name the other one with --server-binary" in answer.err
+    fitting = program(tmp_path / "d", "2.7.2")
+    monkeypatch.setenv("PATH", f"{path}:{tmp_path / 'd'}")
+    assert f"isolate {fitting}" in command("drill", str(GENUINE), config=None).err
 
 
 def test_canaries_need_keys(command: Command) -> None:

@@ -17,17 +17,18 @@ KMS = "projects/p/locations/l/keyRings/r/cryptoKeys/k"
 @pytest.mark.parametrize(
     ("files", "expected"),
     [
-        ({"unseal-keys": "a"}, lambda folder: KeySource(unseal_keys=str(folder / "unseal-keys"))),
-        ({"static-key": "a"}, lambda folder: KeySource(static_key=folder / "static-key")),
+        ({"unseal-keys": "a"}, lambda folder: KeySource(unseal_keys=(str(folder / "unseal-keys"),))),
+        ({"static-key": "a"}, lambda folder: KeySource(static_key=(folder / "static-key",))),
         (
             {"transit-url": f"{TRANSIT}\n", "transit-token": "s.a"},
-            lambda folder: KeySource(transit=TRANSIT, transit_token=folder / "transit-token"),
+            lambda folder: KeySource(transit=(TRANSIT,), transit_token=folder / "transit-token"),
         ),
         (
             {"kms-key": KMS, "kms-endpoint": "https://kms.example"},
-            lambda _: KeySource(kms=KMS, kms_endpoint="https://kms.example"),
+            lambda _: KeySource(kms=(KMS,), kms_endpoint="https://kms.example"),
         ),
-        ({}, lambda folder: KeySource(unseal_keys=str(folder / "unseal-keys"))),
+        ({}, lambda folder: KeySource(unseal_keys=(str(folder / "unseal-keys"),))),
+        ({"key1": "a"}, lambda folder: KeySource(unseal_keys=(str(folder),))),
     ],
 )
 def test_the_keys_of_each_seal(

@@ -48,7 +48,7 @@ def site(
 
 @pytest.mark.parametrize("name", DRILLS)
 def test_the_condition_has_the_result(site: NodeSite, name: str) -> None:
-    """How far the restored server came, or why it failed. The same is written beside the backup."""
+    """How far the restored server came, or why it failed. A verdict is written beside the backup."""
     _, status, words = DRILLS[name]
     site.until(
         "the drill",
@@ -59,8 +59,8 @@ def test_the_condition_has_the_result(site: NodeSite, name: str) -> None:
     assert (found["status"], words in found["message"]) == (status, True), found["message"]
     last = site.backup(name)["restoreTest"]["last"]
     assert last["outcome"] == ("Passed" if status == "True" else "Failed")
-    # Keys that do not open a backup say nothing about it.
-    assert any(".drilled-" in key for key in site.keys_of(name)) == (name != "other-keys")
+    # Keys that do not open a backup, and a canary that it never had, say nothing about it.
+    assert any(".drilled-" in key for key in site.keys_of(name)) == (status == "True")
 
 
 def test_a_node_without_the_profile(site: NodeSite) -> None:

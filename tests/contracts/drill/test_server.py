@@ -8,8 +8,9 @@ from contextlib import closing
 from typing import NamedTuple
 
 import pytest
+from msgspec.structs import replace
 from tests.flows.drill.backups import CANARY, drill_keys, stored_backup
-from tests.flows.drill.memory_server import MemoryDrillServer
+from tests.flows.drill.memory_server import PEER, MemoryDrillServer
 from tests.harness import build
 from tests.harness.process import wait_until
 
@@ -18,7 +19,7 @@ from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.record_comparison import is_own_record
 from bao_backup.core.snapshot.records import read_records
 from bao_backup.flows.barrier.secrets import find_mount, read_mounts
-from bao_backup.flows.drill.copy import SnapshotCopy, prove_and_reseal
+from bao_backup.flows.drill.copy import SnapshotCopy, prepare_copy
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 from bao_backup.wiring import open_drill_server
 
@@ -38,7 +39,7 @@ def in_memory() -> Server:
 
 def openbao() -> Server:
     """A real server in its own namespace."""
-    return Server(*open_drill_server(build.binary("bao-2.7.2"), "2.4.4"))
+    return Server(*open_drill_server(build.binary("bao-2.7.2"), PEER))
 
 
 @pytest.fixture(
@@ -56,32 +57,39 @@ def test_the_life_of_a_server(server: Server) -> None:
     """New, active, sealed with other data, unsealed with that data's key alone; then it has that data."""
     source = stored_backup()
     keys = drill_keys(source)
-    copy = SnapshotCopy(io.BytesIO(), prove_and_reseal(source, keys).chunks, source.context.cancellation)
+    prepared = prepare_copy(source, keys)
+    copy = SnapshotCopy(io.BytesIO(), prepared.archive.chunks, source.context.cancellation)
     process, setup = server
     assert setup.state() is NodeState.UNREACHABLE
     process.start()
     assert setup.state() is NodeState.NOT_INITIALISED
-    setup.initialise()
+    first = setup.initialise()
     until(setup, NodeState.ACTIVE)
     setup.load(copy.chunks(), copy.size)
     until(setup, NodeState.SEALED)
+    with pytest.raises(DrillFailedError):
+        setup.unseal(first)
+    assert process.free_bytes() > copy.size
     process.start()
     until(setup, NodeState.SEALED)
     with pytest.raises(DrillFailedError):
         setup.unseal(bytes(32))
-    setup.unseal(keys.seal.shares[0])
+    setup.unseal(prepared.key)
     until(setup, NodeState.ACTIVE)
-    setup.log_in(keys.seal.shares[0])
+    setup.log_in(prepared.key)
     mount, name = find_mount(read_mounts(source, keys.unsealed.keyrings, everywhere=False), "", CANARY)
     assert setup.read_secret(mount, name) == {"value": "fixture-7"}
     assert setup.read_secret(mount, "app/none") is None
+    assert [each.path for each in prepared.survey.mounts if setup.ask_mount(each)] == []
+    assert "404" in setup.ask_mount(replace(mount, path="nothing/"))
+    assert process.trouble(failed=False) is None
     stream = setup.snapshot()
     with closing(stream):
-        held = {record.key for record in read_records(iter(stream))}
+        held = {record.key for record in read_records(stream)}
     # An active server removes what names the former leader, and tokens whose time is over.
     assert all(is_own_record(record.key) or record.key in held for record in read_records(copy.chunks()))
-    process.close()
-    assert setup.state() is NodeState.UNREACHABLE
+    process.stop()
+    until(setup, NodeState.UNREACHABLE)
 
 
 def until(setup: ServerSetup, state: NodeState) -> None:

@@ -1,33 +1,47 @@
-"""Which server programs can load which backups."""
+"""Which server programs may drill which backups, and whose failure speaks against a backup."""
 
 from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.drill.server_choice import ServerProgram, can_load, choose_server
+from bao_backup.core.drill.server_choice import Release, fits, is_peer, release_of
+from bao_backup.core.snapshot.contents import Inventory
+
+
+def release(text: str) -> Release:
+    """From "PRODUCT VERSION"."""
+    product, _, version = text.partition(" ")
+    return Release(product=product, version=version)
 
 
 @pytest.mark.parametrize(
-    ("server", "backup", "fits"),
+    ("server", "backup", "found", "named", "peer"),
     [
-        ("2.7.2", "2.7.2", True),
-        ("2.7.0", "2.7.2", True),
-        ("2.7.2", "2.4.4", True),
-        ("2.6.2", "2.7.0", False),
-        ("1.21.2", "2.4.4", False),
-        ("2.7.2", "1.21.2", False),
-        ("1.21.2+ent", "1.20.0", True),
-        ("2.7.2", "", True),
-        ("", "2.7.2", True),
+        ("OpenBao 2.7.2", "OpenBao 2.7.2", True, True, True),
+        ("OpenBao 2.7.0", "OpenBao 2.7.2", True, True, True),
+        ("OpenBao 2.7.2", "OpenBao 2.4.4", True, True, False),
+        ("OpenBao 2.6.2", "OpenBao 2.7.0", False, False, False),
+        ("Vault 2.0.1", "Vault 1.21.2", True, True, False),
+        ("Vault 1.21.2", "Vault 2.0.1", False, False, False),
+        ("Vault 1.21.2+ent", "Vault 1.21.0+ent", True, True, True),
+        ("Vault 1.21.2", "Vault 1.21.2+ent", True, True, False),
+        ("OpenBao 2.7.2", "Vault 2.0.1", False, True, False),
+        ("OpenBao 2.7.2", "Vault 1.14.0", False, True, False),
+        ("Vault 2.0.1", "OpenBao 2.0.0", False, True, False),
+        ("OpenBao 2.7.2", " 2.7.2", True, True, False),
+        ("OpenBao 2.7.2", "OpenBao ", True, True, False),
     ],
 )
-def test_can_load(server: str, backup: str, *, fits: bool) -> None:
-    """The same generation, and no older release series; an unknown version excludes nothing."""
-    assert can_load(server, backup) is fits
+def test_a_server_for_a_backup(server: str, backup: str, *, found: bool, named: bool, peer: bool) -> None:
+    """Whether it is taken from the PATH, whether it may be named, and whether it must accept the backup."""
+    pair = release(server), release(backup)
+    assert (fits(*pair, named=False), fits(*pair, named=True), is_peer(*pair)) == (found, named, peer)
 
 
-def test_the_first_that_fits_is_chosen() -> None:
-    """In the order in which they were found."""
-    programs = [ServerProgram(path=version, version=version) for version in ("1.21.2", "2.6.2", "2.7.2")]
-    assert choose_server(programs, "2.5.0") == programs[1]
-    assert choose_server(programs, "2.8.0") is None
+@pytest.mark.parametrize(
+    ("in_data", "in_receipt", "expected"),
+    [("2.0.0", "2.4.4", "2.4.4"), ("2.7.2", "", "2.7.2"), ("1.21.2", "1.21.2+ent", "1.21.2+ent")],
+)
+def test_the_release_of_a_backup(in_data: str, in_receipt: str, expected: str) -> None:
+    """The receipt may know more than the data."""
+    assert release_of(Inventory(entries=0, size=0, server_version=in_data), in_receipt).version == expected

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import json
-import secrets
 from base64 import b64decode
 
 from tests.core.snapshot.archives import GENUINE
 from tests.flows.site import Listener, Time
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
-from bao_backup.flows.barrier.entries import SnapshotSource
+from bao_backup.executor.tasks.drill import new_seal
 from bao_backup.flows.barrier.unseal import unseal
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.drill.copy import DrillKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.testing.store import MemoryStore
@@ -33,8 +32,8 @@ def stored_backup(body: bytes | None = None) -> SnapshotSource:
     return SnapshotSource(store, store.head(KEY), RunContext(clock, Cancellation(clock), Listener()))
 
 
-def drill_keys(source: SnapshotSource) -> DrillKeys:
-    """The backup, open, and a new seal for the drill's copy."""
-    aes, one = load_aes_gcm(), ShareScheme(shares=1, threshold=1)
-    opened = unseal(source, lambda _barrier: LocalSealKey([UNSEAL_KEY], aes), aes)
-    return DrillKeys(opened, ShamirSeal(one, secrets.token_bytes(one.random_size), aes))
+def drill_keys(source: SnapshotSource, key: bytes = UNSEAL_KEY) -> DrillKeys:
+    """The backup, open, and new seals for the drill's copy."""
+    aes = load_aes_gcm()
+    opened = unseal(source, lambda _barrier: LocalSealKey([key], aes), aes)
+    return DrillKeys(opened, new_seal)

@@ -2,27 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+import os
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any
 
+from tests.flows.drill.backups import drill_keys, stored_backup
 from tests.flows.site import Listener, Time
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
+from bao_backup.core.drill.server_choice import Release
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.errors.keys import KeysRefusedError, SecretNotInBackupError
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.writer import build_archive
-from bao_backup.flows.barrier.entries import SnapshotSource, read_until
-from bao_backup.flows.barrier.secrets import read_secret
+from bao_backup.flows.barrier.entries import read_until
+from bao_backup.flows.barrier.reseal import reseal
+from bao_backup.flows.barrier.secrets import read_mounts, read_secret
 from bao_backup.flows.barrier.unseal import Unsealed, unseal
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
+from bao_backup.ports.drill import ServerTrouble
 from bao_backup.testing.store import MemoryStore
 
 DATA = "data"
+#: The release that made the backup of these tests, as OpenBao 2.4.4 wrote it into its data.
+PEER = Release(product="OpenBao", version="2.0.0")
 
 
 class MemoryDrillServer:
@@ -30,15 +39,26 @@ class MemoryDrillServer:
 
     `faults`: the name of a call -> what happens at its start. The second start is called "start again".
     `loses`: whether it loses the record of this storage path.
+    `lacks`: the types of the mounts that it cannot serve.
+    `ends_with`: its trouble after a failed call.
     """
 
-    version = "2.7.2"
+    #: The room on its disk. Without room it seals itself and keeps its old data, as a real one does.
+    free = 1 << 40
 
     def __init__(
         self,
         faults: Mapping[str, Callable[[], object]] = MappingProxyType({}),
         loses: Callable[[bytes], bool] = lambda _path: False,
+        lacks: Collection[str] = (),
+        ends_with: ServerTrouble | None = None,
+        program: Release = PEER,
     ) -> None:
+        self.program = program
+        #: Its first key, and the nonces of its seal.
+        self._random = os.urandom(68)
+        self._lacks = lacks
+        self._ends_with = ends_with
         self._faults = faults
         self._loses = loses
         self.closed = False
@@ -52,19 +72,35 @@ class MemoryDrillServer:
         self._unsealed, self._logged_in = None, False
         self._state = NodeState.SEALED if self._data else NodeState.NOT_INITIALISED
 
+    def stop(self) -> None:
+        self._state = NodeState.UNREACHABLE
+
+    def trouble(self, *, failed: bool) -> ServerTrouble | None:
+        return self._ends_with if failed else None
+
+    def free_bytes(self) -> int:
+        return self.free
+
+    def read_log(self) -> str:
+        return "the log"
+
     def close(self) -> None:
         self.closed = True
-        self._state = NodeState.UNREACHABLE
+        self.stop()
 
     def state(self) -> NodeState:
         return self._state
 
-    def initialise(self) -> None:
+    def initialise(self) -> bytes:
         self._begin("initialise", NodeState.NOT_INITIALISED)
         self._state, self._logged_in = NodeState.ACTIVE, True
+        return self._random[:32]
 
     def unseal(self, key: bytes) -> None:
         self._begin("unseal", NodeState.SEALED)
+        if not self._data and key == self._random[:32]:
+            self._state = NodeState.ACTIVE
+            return
         aes = load_aes_gcm()
         try:
             self._unsealed = unseal(self._source(), lambda _barrier: LocalSealKey([key], aes), aes)
@@ -80,13 +116,26 @@ class MemoryDrillServer:
         self._begin("load", NodeState.ACTIVE)
         data = b"".join(chunks)
         assert len(data) == size
-        self._store.create(DATA, data)
+        if size < self.free:
+            self._store.create(DATA, data)
         self._state = NodeState.SEALED
 
-    def snapshot(self) -> MemoryStream:
+    def snapshot(self) -> Generator[bytes, None, None]:
         self._begin("snapshot", NodeState.ACTIVE)
+        if not self._data:  # any data that its first key opens
+            source = stored_backup()
+            seal = ShamirSeal(ShareScheme(shares=1, threshold=1), self._random, load_aes_gcm())
+            yield from reseal(source, drill_keys(source).unsealed, seal).chunks
+            return
         records = [each for each in read_until(self._source(), b"\xff") if not self._loses(each[0])]
-        return MemoryStream(b"".join(build_archive(records)))
+        yield from build_archive(records)
+
+    def ask_mount(self, mount: Mount) -> str:
+        self._begin("ask_mount", NodeState.ACTIVE)
+        assert self._unsealed is not None
+        tables = read_mounts(self._source(), self._unsealed.keyrings, everywhere=True)
+        served = mount in {*tables.mounts, *tables.auth_mounts} and mount.type not in self._lacks
+        return "" if served else "404, no handler for route"
 
     def read_secret(self, mount: Mount, name: str) -> Mapping[str, Any] | None:
         self._begin("read_secret", NodeState.ACTIVE)
@@ -109,16 +158,3 @@ class MemoryDrillServer:
         if needed not in (None, self._state):
             raise DrillFailedError("ask the drill's server", f"it is {self._state}")
         self._faults.get(call, lambda: None)()
-
-
-class MemoryStream:
-    """A snapshot call."""
-
-    def __init__(self, data: bytes) -> None:
-        self._data = data
-
-    def __iter__(self) -> Iterator[bytes]:
-        yield self._data
-
-    def close(self) -> None:
-        self._data = b""

@@ -3,42 +3,64 @@
 from __future__ import annotations
 
 import io
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
+from tests.cli.world import receipt_of
 from tests.core.snapshot.archives import GENUINE
 from tests.flows.drill.backups import CANARY, KEY, drill_keys, stored_backup
-from tests.flows.drill.memory_server import MemoryDrillServer
+from tests.flows.drill.memory_server import PEER, MemoryDrillServer
 
+from bao_backup.core.catalog.receipt import decode_receipt
 from bao_backup.core.documents.upkeep import Canary
 from bao_backup.core.drill.canary import secret_digest
 from bao_backup.core.drill.result import DrillLevel, DrillResult
+from bao_backup.core.drill.server_choice import Release
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.errors.drill import CanaryError, DrillFailedError, DrillServerMissingError
+from bao_backup.core.errors.drill import (
+    CanaryError,
+    DrillFailedError,
+    DrillInconclusiveError,
+    DrillServerMissingError,
+    MountsNotServedError,
+)
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.flows.barrier.entries import SnapshotSource, read_until
+from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.flows.barrier.entries import read_until
+from bao_backup.flows.barrier.reseal import reseal
+from bao_backup.flows.catalog.damage import record_damage, recorded_damage
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.drill.run import Drill
+from bao_backup.ports.drill import ServerTrouble
 
 GOOD = Canary(path=CANARY, sha256=secret_digest({"value": "fixture-7"}))
-#: What OpenBao 2.4.4 wrote into its data as its version.
-VERSION = "2.0.0"
-#: What a drill asks of its server, in the order of a whole drill.
-CALLS = ("start", "initialise", "load", "start again", "unseal", "log_in", "snapshot", "read_secret")
+#: What a drill asks of its server, in the order of a whole drill. A real restore needs RESTORING, too.
+RESTORING = ("load", "start again", "unseal")
+CALLS = ("start", "initialise", *RESTORING, "log_in", "snapshot", "ask_mount", "read_secret")
 
 
 class Bench:
-    """A drill of one backup on a server in memory."""
+    """A drill of one backup on servers in memory: the given ones in turn, then healthy ones."""
 
-    def __init__(self, server: MemoryDrillServer | None = None, source: SnapshotSource | None = None) -> None:
-        self.server = server or MemoryDrillServer()
+    def __init__(self, *servers: MemoryDrillServer, source: SnapshotSource | None = None) -> None:
+        self._waiting = list(servers)
+        self.servers: list[MemoryDrillServer] = []
         self.source = source or stored_backup()
-        #: The versions of the backups that a server was looked for.
-        self.versions: list[str] = []
+        #: The releases of the backups that a server was looked for.
+        self.releases: list[Release] = []
         self.drill = Drill(self.source, self._open, io.BytesIO())
 
-    def _open(self, version: str) -> tuple[MemoryDrillServer, MemoryDrillServer]:
-        self.versions.append(version)
-        return self.server, self.server
+    def _open(self, backup: Release) -> tuple[MemoryDrillServer, MemoryDrillServer]:
+        self.releases.append(backup)
+        self.servers.append(self._waiting.pop(0) if self._waiting else MemoryDrillServer())
+        return self.servers[-1], self.servers[-1]
+
+    @property
+    def closed(self) -> list[bool]:
+        """For each server that was opened, whether it is closed."""
+        return [server.closed for server in self.servers]
 
     def run(self, *canaries: Canary) -> DrillResult:
         """A drill with keys."""
@@ -51,8 +73,9 @@ def test_without_keys_a_server_loads_the_backup() -> None:
     result = bench.drill.without_keys()
     assert (result.level, result.records, result.canaries) == (DrillLevel.LOADED, 0, ())
     assert (result.key, result.size) == (KEY, GENUINE.stat().st_size)
-    assert bench.versions == [VERSION]
-    assert bench.server.closed
+    assert bench.releases == [PEER]
+    assert "without keys" in result.not_checked[0]
+    assert bench.closed == [True]
 
 
 def test_with_keys_a_server_serves_the_backup() -> None:
@@ -61,18 +84,20 @@ def test_with_keys_a_server_serves_the_backup() -> None:
     result = bench.run()
     assert result.level is DrillLevel.UNSEALED
     assert result.records == result.records_held > 90
-    assert bench.server.closed
+    assert result.mounts == result.mounts_answered > 4
+    assert (result.not_checked, result.warnings) == ((), ())
+    assert bench.closed == [True]
 
 
 def test_a_server_that_lost_a_secret() -> None:
-    """One record of a secret engine is enough. The drill fails at the level that it reached."""
+    """One record of a secret engine is enough. The backup has it, so the backup is not blamed."""
     paths = [path for path, _ in read_until(stored_backup(), b"logical0") if path.startswith(b"logical/")]
     lost = next(path for path in paths if b"/versions/" in path)
     bench = Bench(MemoryDrillServer(loses=lambda path: path == lost))
-    with pytest.raises(DrillFailedError, match="1 record of secret engines and login methods missing"):
+    with pytest.raises(DrillInconclusiveError, match="1 record of secret engines and login methods missing"):
         bench.run()
     assert bench.drill.level is DrillLevel.LOADED
-    assert bench.server.closed
+    assert bench.closed == [True]
 
 
 def test_a_server_that_ended_leases() -> None:
@@ -88,7 +113,10 @@ def test_a_canary_is_read() -> None:
     bench = Bench()
     result = bench.run(Canary(path=CANARY), GOOD)
     assert (result.level, result.canaries) == (DrillLevel.ANSWERED, (CANARY, CANARY))
-    assert bench.drill.statement().passed
+    said = bench.drill.statement(result)
+    assert (said.passed, said.product, said.canaries) == (True, "OpenBao", result.canaries)
+    assert (said.records, said.records_held) == (result.records, result.records_held)
+    assert (said.mounts, said.mounts_answered) == (result.mounts, result.mounts_answered)
 
 
 @pytest.mark.parametrize(
@@ -97,16 +125,18 @@ def test_a_canary_is_read() -> None:
         (Canary(path=CANARY, sha256="0" * 64), CanaryError),
         (Canary(path="secret/app/none"), CanaryError),
         (Canary(path="elsewhere/x"), SecretNotInBackupError),
+        (Canary(path="secret"), SecretNotInBackupError),
+        (Canary(path="sys/mounts"), SecretNotInBackupError),
     ],
 )
 def test_a_canary_that_is_not_as_expected(canary: Canary, error: type[BaoBackupError]) -> None:
-    """The drill fails at the level that it reached, and does not show the digest that it found."""
+    """It is the user's input. The digest that was found is not shown. A wrong engine needs no server."""
     bench = Bench()
     with pytest.raises(error) as raised:
         bench.run(GOOD, canary)
     assert GOOD.sha256 not in raised.value.message
-    assert bench.drill.level is DrillLevel.UNSEALED
-    assert bench.server.closed
+    assert raised.value.exit_code == 1
+    assert bench.closed == [True] * (error is CanaryError)
 
 
 def test_a_damaged_backup_reaches_no_server() -> None:
@@ -116,36 +146,128 @@ def test_a_damaged_backup_reaches_no_server() -> None:
     bench = Bench(source=stored_backup(bytes(body)))
     with pytest.raises(ArchiveError):
         bench.drill.without_keys()
-    assert (bench.versions, bench.drill.contents) == ([], None)
+    assert (bench.releases, bench.drill.contents) == ([], None)
 
 
 def test_no_server_for_this_version() -> None:
     """The backup is proven, and no attempt was made."""
 
-    def refuse(version: str) -> tuple[MemoryDrillServer, MemoryDrillServer]:
-        raise DrillServerMissingError("find a server", version)
+    def refuse(backup: Release) -> tuple[MemoryDrillServer, MemoryDrillServer]:
+        raise DrillServerMissingError("find a server", backup.version)
 
     drill = Drill(stored_backup(), refuse, io.BytesIO())
-    with pytest.raises(DrillServerMissingError, match=VERSION):
+    with pytest.raises(DrillServerMissingError, match=PEER.version):
         drill.without_keys()
     assert drill.level is None
 
 
-@pytest.mark.parametrize("call", CALLS)
-def test_a_server_that_fails(call: str) -> None:
-    """At any call: the server is closed, and the statement names the level and the reason."""
+def failing(call: str, error: type[BaoBackupError] = DrillFailedError, **more) -> MemoryDrillServer:
+    """A server that fails at this call."""
 
     def fail() -> None:
-        raise DrillFailedError(f"ask for {call}", "it answers 500")
+        raise error(f"ask for {call}", "it answers 500")
 
-    bench = Bench(MemoryDrillServer({call: fail}))
+    return MemoryDrillServer({call: fail}, **more)
+
+
+@pytest.mark.parametrize("call", RESTORING)
+def test_a_backup_that_fails_twice_on_a_server_that_works(call: str) -> None:
+    """The two servers of the control come between. The statement names the level and the reason."""
+    bench = Bench(failing(call), MemoryDrillServer(), MemoryDrillServer(), failing(call))
     with pytest.raises(DrillFailedError) as raised:
         bench.run(GOOD)
-    assert bench.server.closed
-    reached = {"start again": "Loaded", "unseal": "Loaded", "log_in": "Loaded", "snapshot": "Loaded"}
+    assert (bench.closed, raised.value.details) == ([True] * 4, "the log")
     statement = bench.drill.statement(raised.value)
-    assert statement.level == (reached | {"read_secret": "Unsealed"}).get(call, "")
-    assert (statement.passed, statement.reason) == (False, "DrillFailed")
+    assert statement.level == ("" if call == "load" else "Loaded")
+    assert (statement.passed, statement.reason, statement.product) == (False, "DrillFailed", "OpenBao")
+
+
+@pytest.mark.parametrize("call", CALLS)
+def test_a_server_that_always_fails_says_nothing_of_the_backup(call: str) -> None:
+    """At any call. A control is started only where the backup may be the cause."""
+    bench = Bench(*(failing(call) for _ in range(4)))
+    with pytest.raises(DrillInconclusiveError) as raised:
+        bench.run(GOOD)
+    assert bench.closed == [True] * (3 if call in RESTORING else 1)
+    assert ("it fails without the backup, too" in raised.value.why) == (call in RESTORING)
+    assert (raised.value.exit_code, "do not rely" in raised.value.message) == (1, False)
+
+
+@pytest.mark.parametrize(
+    ("more", "words"),
+    [
+        ({"error": DrillInconclusiveError}, "it answers 500"),
+        ({"ends_with": ServerTrouble("no space left", of_machine=True)}, "no space left"),
+        ({"program": Release(product="OpenBao", version="2.7.2")}, "the server is OpenBao 2.7.2"),
+        ({"program": Release(product="Vault", version="2.0.1")}, "the backup is of OpenBao"),
+    ],
+)
+def test_a_failure_that_may_have_another_cause(more: dict, words: str) -> None:
+    """No answer, a limit of the machine, a newer release, the other product."""
+    bench = Bench(failing("unseal", **more))
+    with pytest.raises(DrillInconclusiveError, match=words):
+        bench.run()
+    assert bench.closed == [True]
+
+
+def test_a_failure_with_external_plugins_says_nothing_of_the_backup() -> None:
+    """The server may miss them."""
+    source, seal, path = stored_backup(), new_seal(), b"core/plugin-catalog/secret/acme"
+    opened = drill_keys(source).unsealed
+    plugin = {path: opened.keyrings.root.encrypt(path, bytes(12), b"{}")}
+    bench = Bench(
+        failing("unseal"), source=stored_backup(b"".join(reseal(source, opened, seal, plugin).chunks))
+    )
+    with pytest.raises(DrillInconclusiveError, match="may need external plugins"):
+        bench.drill.with_keys(drill_keys(bench.source, seal.shares[0]), ())
+
+
+def test_a_failure_that_does_not_repeat_is_a_warning() -> None:
+    """Only the second attempt counts for the recovery time."""
+    result = Bench(failing("unseal")).run(GOOD)
+    assert result.level is DrillLevel.ANSWERED
+    assert result.warnings == ("a first attempt failed, and the second did not: it answers 500",)
+    assert [step.name for step in result.steps].count("load the backup") == 1
+
+
+def test_only_a_pass_with_keys_takes_back_a_failed_drill() -> None:
+    """Without keys, a drill does not come as far as the one that failed."""
+    source = stored_backup()
+    receipt = receipt_of(KEY, GENUINE.read_bytes(), source.stored.modified)
+    source = replace(source, receipt=decode_receipt(receipt, KEY))
+    record_damage(source, DrillFailedError("unseal", "it answers 500"))
+    loaded, unsealed = Bench(source=source), Bench(source=source)
+    loaded.drill.without_keys()
+    assert "it stays recorded as damaged: DrillFailed" in loaded.drill.clear_damage()[0]
+    unsealed.run()
+    assert (unsealed.drill.clear_damage(), recorded_damage(source)) == ([], None)
+
+
+def test_mounts_that_do_not_answer_are_named() -> None:
+    """Secret engines and auth methods alike."""
+    bench = Bench(MemoryDrillServer(lacks={"kv", "token"}))
+    with pytest.raises(MountsNotServedError, match=r"secret/ \(kv\).*auth/token/ \(token\)") as raised:
+        bench.run()
+    assert raised.value.exit_code == 1
+
+
+def test_a_server_that_seals_itself_without_the_data() -> None:
+    """That is no pass, and on a full disk no failure of the backup either."""
+    server = MemoryDrillServer()
+    server.free = 1000
+    with pytest.raises(DrillInconclusiveError, match="did not apply the backup; its folder has only"):
+        Bench(server).drill.without_keys()
+
+
+def test_a_full_disk_says_nothing_of_the_backup() -> None:
+    """The error says which folder needs room."""
+    source, server = stored_backup(), MemoryDrillServer()
+    with (
+        Path("/dev/full").open("wb", buffering=0) as full,
+        pytest.raises(DrillInconclusiveError, match="no space left on device") as raised,
+    ):
+        Drill(source, lambda _: (server, server), full).with_keys(drill_keys(source), ())
+    assert "TMPDIR" in raised.value.hint
 
 
 @pytest.mark.parametrize("call", CALLS)
@@ -157,7 +279,7 @@ def test_a_drill_that_is_interrupted(call: str) -> None:
         source.context.cancellation.cancel("ended by SIGTERM")
         source.context.cancellation.raise_if_cancelled()
 
-    bench = Bench(MemoryDrillServer({call: interrupt}), source)
+    bench = Bench(MemoryDrillServer({call: interrupt}), source=source)
     with pytest.raises(InterruptedRunError):
         bench.run(GOOD)
-    assert bench.server.closed
+    assert bench.closed == [True]

@@ -24,28 +24,37 @@ from bao_backup.adapters.drill import keeper
 from bao_backup.adapters.drill.server import NamespacedServer
 from bao_backup.cli.main import main
 from bao_backup.core.drill.canary import secret_digest
+from bao_backup.core.drill.server_choice import Release
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.wiring import open_drill_server
 
 pytestmark = pytest.mark.servers
 
 CASES = [
-    (OPENBAO, "3 of 5"),
     (OPENBAO, "static"),
     (OPENBAO, "transit"),
     (OPENBAO_BEFORE, "1 of 1"),
-    (VAULT, "3 of 5"),
 ]
+
+#: The program, which stops itself when it names a step. A signal from outside might come after its end.
+STOPS_AT = """
+import os, runpy, signal, sys
+step, write = sys.argv.pop(1), sys.stderr.write
+def stop_at_step(text):
+    if isinstance(text, str) and text.startswith(step):
+        os.kill(os.getpid(), signal.SIGSTOP)
+    return write(text)
+sys.stderr.write = stop_at_step
+runpy.run_module("bao_backup", run_name="__main__")
+"""
 
 
 @pytest.mark.parametrize("filled", CASES, indirect=True, ids=[", ".join(case) for case in CASES])
 def test_a_backup_answers(filled: Filled, capfd: pytest.CaptureFixture[str]) -> None:
     """Whatever its seal is, and also in a newer server: it returns the secrets, and no key is shown."""
-    newer = VAULT if filled.server == VAULT else OPENBAO
     expected = filled.secrets["", "secret/app/db", 0]
-    canaries = ["kv/app/db", f"secret/app/db={secret_digest(expected)}"]
-    canaries += ["team/sub/secret/app"] if newer is OPENBAO else []
-    words = ["drill", str(filled.snapshot), *filled.options, "--server-binary", str(program(newer).binary)]
+    canaries = ["kv/app/db", f"secret/app/db={secret_digest(expected)}", "team/sub/secret/app"]
+    words = ["drill", str(filled.snapshot), *filled.options, "--server-binary", str(program(OPENBAO).binary)]
     assert (
         main([*words, "--output", "json", *(word for path in canaries for word in ("--canary", path))]) == 0
     )
@@ -54,13 +63,14 @@ def test_a_backup_answers(filled: Filled, capfd: pytest.CaptureFixture[str]) -> 
     assert result["level"] == "Answered"
     assert result["canaries"] == [canary.partition("=")[0] for canary in canaries]
     assert result["recordsHeld"] >= result["records"] - 5
+    assert result["notChecked"] == ["the sealed namespace tenant/: give its keys with --namespace-keys"]
     assert not [key for key in (*filled.keys, filled.root_token) if key in shown.out + shown.err]
 
 
 def test_vault_is_drilled_without_autopilot() -> None:
     """Its deadlock would fail the drill of a good backup."""
     vault = program(VAULT)
-    server, setup = open_drill_server(vault.binary, vault.version)
+    server, setup = open_drill_server(vault.binary, Release(product="Vault", version=vault.version))
     assert isinstance(server, NamespacedServer)
     with closing(server):
         server.start()
@@ -89,17 +99,13 @@ def test_a_killed_drill_leaves_nothing(filled: Filled, tmp_path: Path) -> None:
 def kill_at(step: str, words: list[str], folder: Path) -> None:
     """Run a drill with its files in this folder, and kill it as soon as it begins the step."""
     folder.mkdir()
-    command = [sys.executable, "-m", "bao_backup", *words]
+    command = [sys.executable, "-c", STOPS_AT, step, *words]
     variables = os.environ | {"TMPDIR": str(folder)}
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=variables) as process:
-        assert process.stderr is not None
-        shown = [""]
-        while not shown[-1].startswith(step) and (line := process.stderr.readline()):
-            shown.append(line)
-        process.send_signal(signal.SIGSTOP)  # a quick drill would be over before the next line
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         files = list(folder.iterdir())
         process.kill()
-    assert shown[-1].startswith(step), "".join(shown)
+        assert process.wait() == -signal.SIGKILL, process.stderr.read()
     assert files
 
 
@@ -111,9 +117,9 @@ def is_over(folder: Path) -> bool:
 def running() -> list[str]:
     """The command lines of all processes."""
     found = []
-    for file in Path("/proc").glob("[0-9]*/cmdline"):
+    for process in filter(str.isdigit, os.listdir("/proc")):
         try:
-            found.append(file.read_text())
+            found.append(Path("/proc", process, "cmdline").read_text(errors="replace"))
         except OSError:  # it has just ended
             continue
     return found

@@ -18,10 +18,10 @@ _SIOCSIFFLAGS, _IFF_UP, _IFF_RUNNING = 0x8914, 0x1, 0x40
 #: linux/prctl.h.
 _PR_SET_PDEATHSIG = 1
 #: Inside the folder.
-CONFIGURATION = "server.json"
+CONFIGURATION, LIBRARIES = "server.json", "libraries"
 #: One node needs no autopilot, and with it Vault can hang in a restore:
 #: docs/decisions/0011-how-a-restore-ends.md.
-_VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true"}
+_VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true", "LD_LIBRARY_PATH": f"/{LIBRARIES}"}
 
 
 def main(folder: str, program: str) -> None:
@@ -29,14 +29,14 @@ def main(folder: str, program: str) -> None:
     # The keeper may be killed, too.
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     _start_loopback()
-    # Opened before the root changes, and run by its descriptor: nothing has to be copied into the folder.
+    # Opened before the root changes, and run by its descriptor: only its libraries are in the folder.
     server = os.open(program, os.O_RDONLY | os.O_CLOEXEC)
     os.chroot(folder)
     os.chdir("/")
     try:
         os.execve(server, [program, "server", f"-config=/{CONFIGURATION}"], _VARIABLES)  # noqa: S606
-    except FileNotFoundError:
-        sys.exit(f"{program} needs shared libraries: use a release that is one static file")
+    except OSError as error:
+        sys.exit(f"cannot execute {program} ({error.strerror}): TMPDIR must not be mounted with noexec")
 
 
 def _start_loopback() -> None:

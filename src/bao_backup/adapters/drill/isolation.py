@@ -21,9 +21,8 @@ def prove_isolation(stream: socket.socket) -> None:
     It must be in another network namespace than this process, and the only interface there must be the
     loopback. So it has no route to anywhere, whatever its data tells it to call. Raises NotIsolatedError.
     """
-    doing = "prove that the drill's server reaches nothing"
-    credentials = stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
-    pid = str(struct.unpack("3i", credentials)[0])
+    doing = "prove that the drill's server is network-isolated"
+    pid = str(peer_process(stream))
     try:
         same = os.readlink(_PROCESSES / pid / "ns/net") == os.readlink(_PROCESSES / "self/ns/net")
         interfaces = _read_interfaces(_PROCESSES / pid / "net/dev")
@@ -35,6 +34,12 @@ def prove_isolation(stream: socket.socket) -> None:
     if interfaces != {"lo"}:
         others = ", ".join(sorted(interfaces - {"lo"})) or "no interface at all"
         raise NotIsolatedError(doing, f"its network has more than a loopback interface: {others}")
+
+
+def peer_process(stream: socket.socket) -> int:
+    """The id of the process at the other end of a Unix socket."""
+    credentials = stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
+    return int(struct.unpack("3i", credentials)[0])
 
 
 def _read_interfaces(table: Path) -> set[str]:

@@ -1,8 +1,8 @@
 """Starts and ends a drill's server, and deletes its folder when the drill is over, however it ends.
 
 `server` runs it with the folder and the server's program. Each line on standard input starts the server, or
-ends it and starts it again; the answer is a line with its process id. The drill holds the other end: when it
-ends, or is killed, standard input is at its end, and the keeper cleans up.
+ends it and starts it again; the answer is a line with its process id and the size of the log before it. The
+drill holds the other end: when it ends, or is killed, standard input is at its end, and the keeper cleans up.
 """
 
 from __future__ import annotations
@@ -34,8 +34,9 @@ def main(folder: Path, program: str) -> None:
             while sys.stdin.readline():
                 _end(server)
                 (folder / SOCKET).unlink(missing_ok=True)
+                logged = 0 if server is None else (folder / LOG).stat().st_size
                 server = _start(folder, program)
-                print(server.pid, flush=True)
+                print(server.pid, logged, flush=True)
         finally:
             _end(server)
             shutil.rmtree(folder, ignore_errors=True)

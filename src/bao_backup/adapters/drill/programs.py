@@ -2,27 +2,44 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from bao_backup.core.drill.server_choice import ServerProgram
+from bao_backup.adapters.drill.launcher import ANSWER_SECONDS, launcher_environment
+from bao_backup.core.drill.server_choice import Release, ServerProgram, fits
 from bao_backup.core.errors.drill import DrillServerMissingError
+from bao_backup.core.products import OPENBAO, VAULT
 
 _NAMES = ("bao", "vault")
 #: "OpenBao v2.7.2 (...), built ..." and "Vault v1.21.2, built ...".
-_VERSION = re.compile(r"\bv(\d+\.\d+\.\d+[\w.+-]*)")
-_ANSWER_SECONDS = 30
+_VERSION = re.compile(rf"\b({OPENBAO}|{VAULT}) v(\d+\.\d+\.\d+[\w.+-]*)")
 
 
-def find_programs() -> Iterator[ServerProgram]:
-    """The programs `bao` and `vault` on the PATH, in this order."""
-    for name in _NAMES:
-        path = shutil.which(name)
-        if path is not None:
+def _find_programs(on_broken: Callable[[str], None]) -> Iterator[ServerProgram]:
+    """Each program `bao` and `vault` on the PATH, in its order. A broken one is passed to `on_broken`."""
+    found = (shutil.which(name, path=folder) for folder in os.get_exec_path() for name in _NAMES)
+    for path in dict.fromkeys(filter(None, found)):
+        try:
             yield read_program(Path(path))
+        except DrillServerMissingError as error:
+            on_broken(f"{path} ({error.why})")
+
+
+def find_program(named: Path | None, backup: Release) -> ServerProgram:
+    """The named program, or the first on the PATH that fits the backup. Raises DrillServerMissingError."""
+    unfit, hint = list[str](), None
+    for program in [read_program(named)] if named else _find_programs(unfit.append):
+        if fits(program, backup, named=named is not None):
+            return program
+        unfit.append(f"{program.path} ({program})")
+        if program.is_other_product(backup):
+            hint = f"install {backup.product}; to check a migration, name the other one with --server-binary"
+    why = f"the backup is of {backup}; server programs: {', '.join(unfit) or 'none on the PATH'}"
+    raise DrillServerMissingError("find a server for the drill", why, hint=hint)
 
 
 def read_program(path: Path) -> ServerProgram:
@@ -30,12 +47,20 @@ def read_program(path: Path) -> ServerProgram:
     doing = f"ask {path} for its version"
     try:
         done = subprocess.run(  # noqa: S603 - no shell
-            [path, "version"], capture_output=True, text=True, check=False, timeout=_ANSWER_SECONDS, env={}
+            [path.absolute(), "version"],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
+            timeout=ANSWER_SECONDS,
+            env=launcher_environment(),
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         why = (getattr(error, "strerror", "") or "no answer").lower()
         raise DrillServerMissingError(doing, why) from error
     found = _VERSION.search(done.stdout)
     if not found:
-        raise DrillServerMissingError(doing, "it is not OpenBao and not Vault")
-    return ServerProgram(path=str(path), version=found[1])
+        said = done.stderr.strip().rpartition("\n")[2][:200] if done.returncode else ""
+        raise DrillServerMissingError(doing, said or "it is not OpenBao and not Vault")
+    return ServerProgram(path=str(path.absolute()), product=found[1], version=found[2])

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
+import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
 
@@ -18,16 +20,20 @@ import msgspec
 from bao_backup.adapters.drill import keeper
 from bao_backup.adapters.drill.confined import CONFIGURATION
 from bao_backup.adapters.drill.isolation import prove_isolation
+from bao_backup.adapters.drill.launcher import find_executable
+from bao_backup.adapters.drill.libraries import copy_libraries
+from bao_backup.adapters.drill.trouble import ServerWatch, read_end
 from bao_backup.core.drill.server_choice import ServerProgram
-from bao_backup.core.errors.drill import DrillFailedError, NotIsolatedError
+from bao_backup.core.errors.drill import DrillInconclusiveError, NotIsolatedError
+from bao_backup.ports.drill import ServerTrouble
 
 _PREFIX = "bao-backup-drill-"
 #: A server listens within a second; a machine may be very busy.
 _START_SECONDS = 60.0
-#: The number of characters of the log that errors show with --verbose.
-_LOG_END = 8 << 10
 #: The environment variables that the keeper inherits. None of them holds a credential.
 _VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "LANG", "TMPDIR")
+#: The path of a socket has at most 107 bytes, and clients parse it as a part of a URL.
+_FIT_FOR_CLIENTS = re.compile(r"[-\w./]{1,107}", re.ASCII)
 
 
 class NamespacedServer:
@@ -41,9 +47,11 @@ class NamespacedServer:
         if shutil.which("unshare") is None:
             hint = "install util-linux, which has the command unshare; drills run on Linux"
             raise NotIsolatedError("start a server for the drill", "there is no command unshare", hint=hint)
+        executable = find_executable(program.path)
         parent = parent or Path(tempfile.gettempdir())
         keeper.delete_abandoned(parent, _PREFIX)
-        self._program = program
+        self.program = program
+        self._watch: ServerWatch | None = None
         self.folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
         # The path of a socket has at most 107 bytes, and that of the folder may be longer.
         descriptor = os.open(self.folder, os.O_PATH | os.O_DIRECTORY)
@@ -55,43 +63,83 @@ class NamespacedServer:
         for name in ("data", "tmp"):
             (self.folder / name).mkdir()
         self._keeper = subprocess.Popen(  # noqa: S603 - our own program
-            [sys.executable, "-m", keeper.__name__, str(self.folder), os.path.realpath(program.path)],
+            [sys.executable, "-m", keeper.__name__, str(self.folder), str(executable.path)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             env={name: os.environ[name] for name in _VARIABLES if name in os.environ},
             # A Ctrl-C in the terminal is for the drill alone.
             start_new_session=True,
         )
-
-    @property
-    def version(self) -> str:
-        return self._program.version
+        try:
+            copy_libraries(executable, self.folder)
+        except BaseException:
+            self.close()
+            raise
 
     @property
     def address(self) -> str:
         """The URL of the server's socket, for this process alone."""
         return f"unix://{self._socket}"
 
+    @property
+    def shared_address(self) -> str:
+        """The URL of the running server's socket, for all processes of this user."""
+        path = str(self.folder.absolute() / keeper.SOCKET)
+        if self._watch is not None and not _FIT_FOR_CLIENTS.fullmatch(path):
+            path = f"/proc/{self._watch.pid}/root/{keeper.SOCKET}"
+        return f"unix://{path}"
+
+    def write_client_config(self) -> Path:
+        """Write a file for `bao` and `vault`, in place of ~/.bao and ~/.vault.
+
+        Its token helper keeps nothing. Without one, `bao login` would overwrite the user's ~/.vault-token.
+        """
+        file = self.folder.absolute() / "client.hcl"
+        file.write_text(f'token_helper = "{shutil.which("true", path=os.defpath) or "/bin/true"}"\n')
+        return file
+
     def start(self) -> None:
-        doing = f"start {self._program.path} in a network of its own"
+        doing = f"start {self.program.path} in a network of its own"
         assert self._keeper.stdin is not None  # noqa: S101 - both are pipes
         assert self._keeper.stdout is not None  # noqa: S101
-        self._keeper.stdin.write(b"start\n")
-        self._keeper.stdin.flush()
-        answer = self._keeper.stdout.readline().strip()
+        self._watch = None
+        with suppress(BrokenPipeError):  # then there is no answer
+            os.write(self._keeper.stdin.fileno(), b"start\n")
+        answer = self._keeper.stdout.readline().split()
         if not answer:
-            raise DrillFailedError(doing, "the process that supervises the server has ended")
-        with self._connect(doing, int(answer)) as stream:
+            raise DrillInconclusiveError(doing, "the process that supervises the server has ended")
+        self._watch = ServerWatch(int(answer[0]), self.folder / keeper.LOG, int(answer[1]))
+        with self._connect(doing) as stream:
             prove_isolation(stream)
 
+    def stop(self) -> None:
+        if (watch := self._watch) is not None:
+            with suppress(ProcessLookupError):
+                os.kill(watch.pid, signal.SIGKILL)
+
+    def trouble(self, *, failed: bool) -> ServerTrouble | None:
+        try:
+            return self._watch.trouble(failed=failed) if self._watch else None
+        except FileNotFoundError:
+            return ServerTrouble(f"its folder {self.folder} was deleted", of_machine=True)
+
+    def free_bytes(self) -> int:
+        return shutil.disk_usage(self.folder.parent).free
+
+    def read_log(self) -> str:
+        with suppress(FileNotFoundError):
+            return read_end(self.folder / keeper.LOG)
+        return ""
+
     def close(self) -> None:
+        self._watch = None
         for pipe in (self._keeper.stdin, self._keeper.stdout):
             if pipe is not None:
                 pipe.close()
         self._keeper.wait()
         self._open_folder.close()
 
-    def _connect(self, doing: str, pid: int) -> socket.socket:
+    def _connect(self, doing: str) -> socket.socket:
         """A connection to the server's socket, as soon as it listens."""
         until = time.monotonic() + _START_SECONDS
         while True:
@@ -100,26 +148,17 @@ class NamespacedServer:
                 stream.connect(self._socket)
             except (FileNotFoundError, ConnectionRefusedError) as error:
                 stream.close()
-                if _has_ended(pid):
-                    raise self._why_ended(doing) from error
+                if trouble := self.trouble(failed=False):
+                    last = self.read_log().rstrip().rpartition("\n")[2]
+                    if last.startswith("unshare"):
+                        raise NotIsolatedError(doing, f"this system does not allow it ({last})") from error
+                    raise DrillInconclusiveError(doing, trouble.why) from error
                 if time.monotonic() > until:
                     why = f"it does not listen after {_START_SECONDS:g} s"
-                    raise DrillFailedError(doing, why, details=self._read_log()) from error
+                    raise DrillInconclusiveError(doing, why) from error
                 time.sleep(0.05)
             else:
                 return stream
-
-    def _why_ended(self, doing: str) -> Exception:
-        log = self._read_log()
-        last = log.rstrip().rpartition("\n")[2] or "it ended at once"
-        if last.startswith("unshare"):
-            return NotIsolatedError(doing, f"this system does not allow it ({last})")
-        return DrillFailedError(doing, last, details=log)
-
-    def _read_log(self) -> str:
-        with (self.folder / keeper.LOG).open("rb") as log:
-            log.seek(max(0, log.seek(0, os.SEEK_END) - _LOG_END))
-            return log.read().decode("utf-8", "replace")
 
 
 def _configuration() -> dict[str, Any]:
@@ -138,13 +177,6 @@ def _configuration() -> dict[str, Any]:
         "cluster_addr": "https://127.0.0.1:8201",
         "disable_mlock": True,
         "ui": False,
+        # Vault 2 has this setting in place of the listener's.
+        "enable_unauthenticated_access": ["generate-root"],
     }
-
-
-def _has_ended(pid: int) -> bool:
-    """Whether a process has ended. It may still be a zombie."""
-    try:
-        # The state follows the name, which is in brackets and may contain any character.
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
-    except FileNotFoundError:
-        return True

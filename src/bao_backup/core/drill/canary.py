@@ -5,14 +5,36 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from hashlib import sha256
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
+from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.documents.upkeep import Canary
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.drill import CanaryError
 
 _DIGEST = re.compile(r"[0-9a-f]{64}")
+
+
+class LocatedCanary(NamedTuple):
+    """A canary, with its engine in the backup and its name there."""
+
+    canary: Canary
+    mount: Mount
+    name: str
+
+    def check(self, data: Mapping[str, Any] | None) -> None:
+        """Compare the fields that a server returned, or None. Raises CanaryError."""
+        doing = f"read the canary {self.canary.path} from the restored server"
+        if data is None and self.mount.version == 2 and self.name.startswith("data/"):
+            hint = "write the path as for bao kv get, without data/"
+            raise CanaryError(doing, "there is no such secret", hint=hint)
+        if data is None:
+            raise CanaryError(doing, "there is no such secret")
+        # The digest is not shown: a short value could be guessed from it.
+        if self.canary.sha256 and secret_digest(data) != self.canary.sha256:
+            raise CanaryError(doing, "its fields do not have the expected digest")
 
 
 def parse_canary(text: str) -> Canary:

@@ -12,7 +12,7 @@ class DrillLevel(StrEnum):
 
     #: A server accepted the backup and applied it. Without keys a drill ends here.
     LOADED = "Loaded"
-    #: The server was unsealed, led, and held the backup's records.
+    #: The server was unsealed, led, held the backup's records, and served its mounts.
     UNSEALED = "Unsealed"
     #: It returned every canary. Without canaries a drill ends at the level before.
     ANSWERED = "Answered"
@@ -37,12 +37,21 @@ class DrillResult(Value, frozen=True, kw_only=True, omit_defaults=False):
     level: DrillLevel
     #: The version of the server that loaded it.
     server_version: str
+    #: "OpenBao" or "Vault": that server, and the one that made the backup. Empty if it is unknown.
+    product: str = ""
+    backup_product: str = ""
     steps: tuple[DrillStep, ...]
     #: Records of the backup, and those that the restored server held unchanged; 0 at the level Loaded.
     records: int = 0
     records_held: int = 0
+    #: Secret engines and auth methods of the backup, and those that answered; 0 at the level Loaded.
+    mounts: int = 0
+    mounts_answered: int = 0
     #: The paths of the secrets that it returned as expected. Never their values or digests.
     canaries: tuple[str, ...] = ()
+    #: What the drill left out, and why.
+    not_checked: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     @property
     def recovery_seconds(self) -> float:

@@ -1,33 +1,60 @@
-"""Decides which server program can load a backup."""
+"""Decides which server program drills a backup, and whether its failure speaks against the backup."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
+from bao_backup.core.restore.compatibility import product_of_backup
+from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.snapshot.inventory import version_order
 from bao_backup.core.values import Value
 
 
-class ServerProgram(Value, frozen=True, kw_only=True):
-    """A server program on this machine."""
+class Release(Value, frozen=True, kw_only=True):
+    """A product and its version. Each is empty if it is unknown."""
 
-    path: str
+    product: str
     #: As "2.7.2".
     version: str
 
+    def __str__(self) -> str:
+        """As "OpenBao 2.7.2"."""
+        return f"{self.product or 'an unknown product'} {self.version or 'of an unknown version'}"
+
+    def is_other_product(self, other: Release) -> bool:
+        """Whether both products are known, and differ."""
+        return bool(self.product and other.product) and self.product != other.product
+
+
+class ServerProgram(Release, frozen=True, kw_only=True):
+    """A server program on this machine."""
+
+    path: str
+
+
+def release_of(inventory: Inventory, receipt_version: str = "") -> Release:
+    """The server that made a backup. Older releases of OpenBao write "2.0.0" into their data."""
+    version = max(receipt_version.removeprefix("v"), inventory.server_version, key=version_order)
+    return Release(product=product_of_backup(inventory, version), version=version)
+
 
 def can_load(server_version: str, backup_version: str) -> bool:
-    """Whether a server can become active with the backup's data.
+    """Whether a server can become active with the data of its own product: its series must not be older.
 
-    Both need the same major version, and the server's release series must not be older. An unknown version
-    excludes nothing: the drill itself finds out.
+    An unknown version excludes nothing: the drill itself finds out.
     """
     server, backup = version_order(server_version), version_order(backup_version)
-    if not server or not backup:
-        return True
-    return server[0] == backup[0] and server[:2] >= backup[:2]
+    return not server or not backup or server[:2] >= backup[:2]
 
 
-def choose_server(programs: Iterable[ServerProgram], backup_version: str) -> ServerProgram | None:
-    """The first program that can load the backup; None if no program can."""
-    return next((program for program in programs if can_load(program.version, backup_version)), None)
+def fits(server: Release, backup: Release, *, named: bool) -> bool:
+    """Whether the server may drill the backup. Only one that was `named` may be of the other product."""
+    return named if server.is_other_product(backup) else can_load(server.version, backup.version)
+
+
+def is_peer(server: Release, backup: Release) -> bool:
+    """Whether the server is of the product, edition and release series that made the backup.
+
+    Only such a server must accept the data. Any other may fail for reasons of its own.
+    """
+    ours, theirs = version_order(server.version), version_order(backup.version)
+    same_edition = ("+ent" in server.version) == ("+ent" in backup.version)
+    return server.product == backup.product and bool(ours) and ours[:2] == theirs[:2] and same_edition

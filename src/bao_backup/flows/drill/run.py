@@ -4,33 +4,48 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import IO
+from functools import cache
+from typing import IO, TypeVar
+
+from msgspec.structs import replace
 
 from bao_backup import __version__
 from bao_backup.core.catalog.evidence import DrilledBackup
 from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.drill.canary import LocatedCanary
 from bao_backup.core.drill.result import DrillLevel, DrillResult, DrillStep
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.drill.server_choice import Release, is_peer, release_of
+from bao_backup.core.drill.survey import Survey
+from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
+from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.record_comparison import RecordComparison
-from bao_backup.flows.barrier.entries import SnapshotReading, SnapshotSource
-from bao_backup.flows.barrier.reseal import ResealedArchive
-from bao_backup.flows.barrier.secrets import read_mounts
-from bao_backup.flows.drill.copy import DrillKeys, SnapshotCopy, prove_and_reseal
+from bao_backup.core.text import count_in_words
+from bao_backup.flows.barrier.secrets import find_mount
+from bao_backup.flows.catalog.damage import clear_damage
+from bao_backup.flows.catalog.reading import read_chunks, read_contents
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.drill.copy import DrillKeys, SnapshotCopy, prepare_copy, temporary_files
 from bao_backup.flows.drill.server import RestoredServer
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 
-#: Opens an isolated server that can load a backup of this server version. Raises DrillServerMissingError.
-OpenServer = Callable[[str], tuple[IsolatedServer, ServerSetup]]
+T = TypeVar("T")
+
+#: Opens an isolated server for a backup of this release. Raises DrillServerMissingError.
+OpenServer = Callable[[Release], tuple[IsolatedServer, ServerSetup]]
 _SERVER = "the drill's server"
+_UNKNOWN = Release(product="", version="")
 
 
 class Drill:
     """One drill of one backup.
 
+    It raises DrillFailedError only with evidence against the backup: a server of the backup's own release
+    fails with it twice, and restores an empty snapshot in between.
+
     Args:
         source: the backup.
-        open_server: opens the server, when the backup's version is known.
+        open_server: opens a new server, when the backup's release is known.
         scratch: an empty temporary file, for the copy that is restored.
 
     Attributes:
@@ -46,109 +61,208 @@ class Drill:
         self._open_server = open_server
         self._scratch = scratch
         self._steps: list[DrillStep] = []
-        self._server_version = ""
+        self._warnings: list[str] = []
+        self._backup = self._program = _UNKNOWN
 
     def without_keys(self) -> DrillResult:
         """Prove that a server loads the backup. Raises the errors of `with_keys`."""
         with self._step("read and prove the backup"):
-            reading = SnapshotReading(self._source, counted=True)
-            for _ in reading:
-                pass
-        store, stored, _ = self._source
-        with self._server(reading.contents) as server:
-            self._load(server, store.get(stored.key, etag=stored.etag), stored.size)
-        return self._finish(reading.contents)
+            contents = read_contents(self._source)
+        self._judge(contents, lambda server: self._load(server, read_chunks(self._source), contents.size))
+        return replace(self._result(), not_checked=("records and mounts: without keys it stays sealed",))
 
     def with_keys(self, keys: DrillKeys, canaries: Sequence[Canary]) -> DrillResult:
-        """Prove that a server serves the backup's records, and returns the canaries.
+        """Prove that a server serves the backup's records and mounts, and returns the canaries.
 
-        Raises ArchiveError and the errors of opening a backup, DrillServerMissingError, NotIsolatedError,
-        DrillFailedError, CanaryError, StorageError, InterruptedRunError.
+        Raises ArchiveError and the errors of opening a backup, those of `core.errors.drill`, StorageError
+        and InterruptedRunError.
         """
         with self._step("read and prove the backup"):
-            archive = prove_and_reseal(self._source, keys)
-        with self._server(archive.original) as server:
-            copy = self._copy(archive)
-            self._load(server, copy.chunks(), copy.size)
-            with self._step("start again, unseal, and wait for a leader"):
-                self._context.reporter.waiting(_SERVER)
-                server.unseal(keys.seal.shares[0])
-            with self._step("compare its records with the backup's", recovery=False):
-                compared = server.compare(copy)
-            self.level = DrillLevel.UNSEALED
-            self._read_canaries(server, keys, canaries)
-        return self._finish(archive.original, compared, canaries)
+            prepared = prepare_copy(self._source, keys)
+        survey = prepared.survey
+        located = [_locate(canary, survey) for canary in canaries]
 
-    def statement(self, error: BaoBackupError | None = None) -> DrilledBackup:
+        @cache
+        def copy() -> SnapshotCopy:
+            with self._step("copy it with a key of the drill", recovery=False):
+                return SnapshotCopy(self._scratch, prepared.archive.chunks, self._context.cancellation)
+
+        def restore(server: RestoredServer) -> DrillResult:
+            self._load(server, copy().chunks(), copy().size)
+            with self._step("start again, unseal, and wait for a leader", waits=True):
+                server.unseal(prepared.key)
+                server.log_in(prepared)
+            return self._check(server, copy(), survey, located)
+
+        records = prepared.archive.records
+        needs = "external plugins" if survey.plugins else "its own seal" if records.seal_wrapped else ""
+        done = self._judge(prepared.archive.original, restore, needs=needs)
+        if not records.not_checked:
+            return done
+        unknown = f"{count_in_words(records.not_checked, 'record')} of unknown form, which no key opens"
+        return replace(done, not_checked=(*done.not_checked, f"{unknown}: {records.not_checked_names}"))
+
+    def statement(self, outcome: DrillResult | DrillFailedError) -> DrilledBackup:
         """The statement about the backup: that it passed, or that it failed with this error."""
-        return DrilledBackup(
+        statement = DrilledBackup(
             time=self._context.clock.now(),
-            passed=error is None,
+            passed=isinstance(outcome, DrillResult),
             level=self.level or "",
             seconds=round(sum(step.seconds for step in self._steps if step.recovery), 3),
-            server_version=self._server_version,
-            reason=error.reason if error else "",
-            message=f"{error.doing}: {error.why}" if error else "",
+            server_version=self._program.version,
+            product=self._program.product,
+            backup_product=self._backup.product,
             tool=f"bao-backup {__version__}",
         )
+        if isinstance(outcome, DrillFailedError):
+            return replace(statement, reason=outcome.reason, message=f"{outcome.doing}: {outcome.why}")
+        return replace(
+            statement,
+            canaries=outcome.canaries,
+            records=outcome.records,
+            records_held=outcome.records_held,
+            mounts=outcome.mounts,
+            mounts_answered=outcome.mounts_answered,
+            not_checked=outcome.not_checked,
+        )
+
+    def clear_damage(self) -> list[str]:
+        """After a pass, take back an earlier failed drill, if this one came as far. Returns warnings."""
+        ruled_out = () if self.level is DrillLevel.LOADED else (DrillFailedError,)
+        try:
+            damaged = clear_damage(self._source, *ruled_out)
+        except StorageError as error:
+            return [f"cannot update the record of damage: {error.message}"]
+        return [f"it stays recorded as damaged: {damaged.reason}: {damaged.message}"] if damaged else []
+
+    def _judge(self, contents: Contents, restore: Callable[[RestoredServer], T], *, needs: str = "") -> T:
+        """Restore into a new server. If that fails, find out whether the backup is the cause.
+
+        `needs`: what the backup may need, and a drill's server does not have.
+        """
+        self.contents, receipt = contents, self._source.receipt
+        self._backup = release_of(contents.inventory, receipt.cluster.server_version if receipt else "")
+        before = list(self._steps)
+        try:
+            return self._attempt(restore)
+        except DrillFailedError as error:
+            failure = error
+        self._rule_out_other_causes(failure, needs=needs)
+        self._context.reporter.report("the server works without the backup: trying the backup once more")
+        self._warnings.append(f"a first attempt failed, and the second did not: {failure.why}")
+        self._steps, self.level = before, None
+        return self._attempt(restore)
+
+    def _rule_out_other_causes(self, failure: DrillFailedError, *, needs: str) -> None:
+        """Raise DrillInconclusiveError unless the server had every reason to accept the backup."""
+        if not is_peer(self._program, self._backup):
+            why = f"{failure.why}; the server is {self._program}, and the backup is of {self._backup}"
+            hint = "to judge the backup, name a server of its own release with --server-binary"
+        elif needs:
+            why = f"{failure.why}; the backup may need {needs}, which a drill's server does not have"
+            hint = "to judge the backup, restore it into a server that is set up as its cluster"
+        else:
+            self._context.reporter.report(f"{failure.why}: restoring an empty snapshot, as a control")
+            try:
+                return self._control()
+            except DrillFailedError as error:
+                why, hint = f"{failure.why}; it fails without the backup, too: {error.why}", None
+        raise DrillInconclusiveError(failure.doing, why, hint=hint, details=failure.details) from failure
+
+    def _control(self) -> None:
+        """Take the same steps with the snapshot of an empty server."""
+        with self._server() as server:
+            key, empty = server.start_empty(), server.snapshot()
+        with self._server() as server:
+            server.start_empty()
+            server.load(iter([empty]), len(empty))
+            server.unseal(key)
+
+    def _attempt(self, restore: Callable[[RestoredServer], T]) -> T:
+        with self._server() as server:
+            with self._step(f"start an empty server of version {self._program.version}", waits=True):
+                server.start_empty()
+            return restore(server)
 
     @contextmanager
-    def _server(self, contents: Contents) -> Iterator[RestoredServer]:
-        """An empty server that runs until the end of the drill."""
-        self.contents = contents
-        server, setup = self._open_server(contents.inventory.server_version)
+    def _server(self) -> Iterator[RestoredServer]:
+        with temporary_files():
+            server, setup = self._open_server(self._backup)
         with closing(server):
-            self._server_version = server.version
-            restored = RestoredServer(server, setup, self._context)
-            with self._step(f"start an empty server of version {server.version}"):
-                self._context.reporter.waiting(_SERVER)
-                restored.start_empty()
-            yield restored
-
-    def _copy(self, archive: ResealedArchive) -> SnapshotCopy:
-        with self._step("copy it with a key of the drill", recovery=False):
-            return SnapshotCopy(self._scratch, archive.chunks, self._context.cancellation)
+            self._program = server.program
+            yield RestoredServer(server, setup, self._context)
 
     def _load(self, server: RestoredServer, chunks: Iterator[bytes], size: int) -> None:
-        with self._step("load the backup"):
-            self._context.reporter.waiting(_SERVER)
+        with self._step("load the backup", waits=True):
             server.load(chunks, size)
         self.level = DrillLevel.LOADED
 
-    def _read_canaries(self, server: RestoredServer, keys: DrillKeys, canaries: Sequence[Canary]) -> None:
-        if not canaries:
-            return
-        with self._step("read the canaries", recovery=False):
-            mounts = read_mounts(self._source, keys.unsealed.keyrings, everywhere=True)
-            for canary in canaries:
-                server.check_canary(canary, mounts)
-        self.level = DrillLevel.ANSWERED
+    def _check(
+        self, server: RestoredServer, copy: SnapshotCopy, survey: Survey, canaries: Sequence[LocatedCanary]
+    ) -> DrillResult:
+        with self._step("compare its records with the backup's", recovery=False):
+            compared = server.compare(copy)
+        with self._step("ask each mount of the backup", recovery=False):
+            refusals = server.ask_mounts(survey.mounts)
+        not_served = survey.judge_mounts(refusals, str(self._program))
+        self.level = DrillLevel.UNSEALED
+        if canaries:
+            with self._step("read the canaries", recovery=False):
+                for canary in canaries:
+                    server.check_canary(canary)
+            self.level = DrillLevel.ANSWERED
+        return replace(
+            self._result(),
+            records=compared.backup,
+            records_held=compared.backup_held,
+            mounts=len(survey.mounts),
+            mounts_answered=len(survey.mounts) - len(refusals),
+            canaries=tuple(each.canary.path for each in canaries),
+            not_checked=(*not_served, *survey.not_checked()),
+        )
 
     @contextmanager
-    def _step(self, name: str, *, recovery: bool = True) -> Iterator[None]:
-        """Report and time a step. `recovery`: whether a real restore needs it, too."""
-        clock = self._context.clock
-        self._context.reporter.report(name)
+    def _step(self, name: str, *, recovery: bool = True, waits: bool = False) -> Iterator[None]:
+        """Report and time a step. `recovery`: whether a real restore needs it. `waits`: for the server."""
+        clock, reporter = self._context.clock, self._context.reporter
+        reporter.report(name)
+        if waits:
+            reporter.waiting(_SERVER)
         begun = clock.monotonic()
         yield
         seconds = round(clock.monotonic() - begun, 3)
         self._steps.append(DrillStep(name=name, seconds=seconds, recovery=recovery))
 
-    def _finish(
-        self,
-        contents: Contents,
-        compared: RecordComparison | None = None,
-        canaries: Sequence[Canary] = (),
-    ) -> DrillResult:
+    def _result(self) -> DrillResult:
         assert self.level is not None  # noqa: S101 - a server has loaded the backup
+        assert self.contents is not None  # noqa: S101
+        warnings = list(self._warnings)
+        if self._program.is_other_product(self._backup):
+            warnings.append(f"the backup is of {self._backup}, and the server of the other product")
         return DrillResult(
             key=self._source.stored.key,
-            size=contents.size,
-            sha256=contents.sha256,
+            size=self.contents.size,
+            sha256=self.contents.sha256,
             level=self.level,
-            server_version=self._server_version,
+            server_version=self._program.version,
+            product=self._program.product,
+            backup_product=self._backup.product,
             steps=tuple(self._steps),
-            records=compared.backup if compared else 0,
-            records_held=compared.backup_held if compared else 0,
-            canaries=tuple(canary.path for canary in canaries),
+            warnings=tuple(warnings),
         )
+
+
+def _locate(canary: Canary, survey: Survey) -> LocatedCanary:
+    """Find the engine of a canary, before a server is started. Raises SecretNotInBackupError."""
+    doing, path = f"find the canary {canary.path}", canary.path.strip("/")
+    namespace = max((each for each in survey.tables.namespaces if path.startswith(each)), key=len)
+    if namespace in survey.sealed_namespaces:
+        hint = f"give --namespace-keys {namespace.rstrip('/')}=FILE"
+        raise SecretNotInBackupError(
+            doing, f"the keys of the namespace {namespace} were not given", hint=hint
+        )
+    mount, name = find_mount(survey.tables, namespace, path.removeprefix(namespace))
+    if not mount.is_kv or not name:
+        why = "it names an engine, and no secret" if mount.is_kv else f"{mount.path} is not a KV engine"
+        raise SecretNotInBackupError(doing, why)
+    return LocatedCanary(canary, mount, name)

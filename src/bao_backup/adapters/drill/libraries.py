@@ -1,0 +1,74 @@
+"""Copies the loader and the shared libraries of a program into the server's root directory.
+
+They are copies, since the seccomp profile of a drill's pod forbids mounts.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import struct
+import subprocess
+from pathlib import Path
+
+from bao_backup.adapters.drill.confined import LIBRARIES
+from bao_backup.adapters.drill.launcher import ANSWER_SECONDS, Executable
+from bao_backup.core.errors.drill import DrillServerMissingError
+
+#: elf(5), by class (32 and 64 bits): e_phoff, e_phentsize and e_phnum; then p_type, p_offset and p_filesz.
+_LAYOUTS = {b"\x7fELF\1": ("=28xI10xHH", "=II8xI"), b"\x7fELF\2": ("=32xQ14xHH", "=I4xQ16xQ")}
+_PT_INTERP = 3
+#: A line of `ld.so --list`: "libc.so.6 => /lib/libc.so.6 (0x...)", or only the path.
+_LISTED = re.compile(r"^\s*(?:(\S+) => )?(/.*) \(0x[0-9a-f]+\)$", re.MULTILINE)
+
+
+def copy_libraries(program: Executable, root: Path) -> None:
+    """Copy what a dynamically linked program needs. Raises DrillServerMissingError, OSError."""
+    loader = _read_loader(program.path)
+    if loader is None:
+        return
+    files = {loader: loader}
+    for name, path in _LISTED.findall(_list_libraries(loader, program)):
+        files[f"/{LIBRARIES}/{name}" if name and "/" not in name else name or path] = path
+    for inside, outside in files.items():
+        copy = root / os.path.normpath(f"/{inside}").lstrip("/")
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(outside, copy)
+        copy.chmod(0o500)
+
+
+def _read_loader(program: Path) -> str | None:
+    """The path of the program's dynamic loader. None for a static program."""
+    with program.open("rb") as file:
+        header = file.read(64)
+        if header[:5] not in _LAYOUTS:
+            why = "it is a launcher, and the program behind it was not found"
+            hint = "name the program itself with --server-binary"
+            raise DrillServerMissingError(f"isolate {program}", why, hint=hint)
+        table, entry = _LAYOUTS[header[:5]]
+        start, size, count = struct.unpack_from(table, header)
+        for number in range(count):
+            file.seek(start + number * size)
+            kind, offset, length = struct.unpack_from(entry, file.read(size))
+            if kind == _PT_INTERP:
+                file.seek(offset)
+                return os.fsdecode(file.read(length).partition(b"\0")[0])
+    return None
+
+
+def _list_libraries(loader: str, program: Executable) -> str:
+    """Ask the loader, as `ldd` does. Those of glibc and musl both know the option."""
+    try:
+        return subprocess.run(  # noqa: S603 - no shell
+            [loader, "--list", program.path],
+            capture_output=True,
+            encoding="utf-8",
+            errors="surrogateescape",
+            check=True,
+            timeout=ANSWER_SECONDS,
+            env={"LD_LIBRARY_PATH": program.library_path},
+        ).stdout
+    except subprocess.SubprocessError as error:
+        why = str(getattr(error, "stderr", None) or "the loader does not list them")
+        raise DrillServerMissingError(f"find the shared libraries of {program.path}", why) from error

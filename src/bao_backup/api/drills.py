@@ -1,0 +1,76 @@
+"""Runs a restore drill for the API."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from bao_backup.api.operation import OnProgress, operation
+from bao_backup.core.drill.canary import parse_canary
+from bao_backup.core.drill.result import DrillResult
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.executor.keys.source import KeySource
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.tasks.drill import DrillOrder
+from bao_backup.executor.tasks.table import DRILL
+from bao_backup.flows.catalog.find import find_readable
+from bao_backup.flows.catalog.source import SnapshotSource, open_source
+from bao_backup.flows.run_context import RunContext
+
+
+@dataclass(frozen=True, kw_only=True)
+class Keys:
+    """Where the keys of a backup are. Give one of `unseal_keys`, `static_key`, `transit` and `kms`."""
+
+    #: A file or a folder, as for `--unseal-keys`.
+    unseal_keys: Path | None = None
+    static_key: Path | None = None
+    #: The URL of a transit key, the file with a token for it, and the CA of its server.
+    transit: str = ""
+    transit_token: Path | None = None
+    transit_ca: Path | None = None
+    #: The key in a cloud's key service, and the service's address where it is not the vendor's.
+    kms: str = ""
+    kms_endpoint: str = ""
+    #: Path of a sealable namespace -> the file with its unseal keys.
+    namespace_keys: Mapping[str, Path] = field(default_factory=dict)
+
+
+def drill(
+    selected: SelectedBackups,
+    key: str,
+    keys: Keys | None,
+    canaries: Sequence[str],
+    server_binary: Path | None,
+    progress: OnProgress | None,
+) -> DrillResult:
+    """Drill the backup that `key` names."""
+    if isinstance(canaries, str):
+        raise ConfigurationError("read the canaries", "expected a list of paths, not one string", hint="")
+
+    def source(context: RunContext) -> SnapshotSource:
+        store, backups = selected.store, selected.backups()
+        found = find_readable(store, selected.prefix, backups, key, selected.trusted, context.reporter)
+        return open_source(store, store.head(found.key), context, selected.recorder)
+
+    parsed = tuple(parse_canary(text) for text in canaries)
+    order = DrillOrder(source, selected, server_binary, None if keys is None else source_of(keys), parsed)
+    with operation(progress) as context:
+        return DRILL.run(order, context)
+
+
+def source_of(keys: Keys) -> KeySource:
+    """The paths are made absolute, so that none of them is the "-" that asks people."""
+    return KeySource(
+        unseal_keys=(str(keys.unseal_keys.absolute()),) if keys.unseal_keys else (),
+        static_key=(keys.static_key,) if keys.static_key else (),
+        transit=(keys.transit,) if keys.transit else (),
+        transit_token=keys.transit_token,
+        transit_ca=keys.transit_ca,
+        kms=(keys.kms,) if keys.kms else (),
+        kms_endpoint=keys.kms_endpoint or None,
+        namespaces=tuple(
+            (path.strip("/"), str(file.absolute())) for path, file in keys.namespace_keys.items()
+        ),
+    )

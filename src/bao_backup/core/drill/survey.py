@@ -1,0 +1,136 @@
+"""What a drill must know of a backup: the mounts to ask, and what its server cannot have."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+import msgspec
+
+from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyrings
+from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
+from bao_backup.core.barrier.sealed import namespace_prefix
+from bao_backup.core.errors.drill import MountsNotServedError
+from bao_backup.core.text import count_in_words
+
+#: A server with unreachable audit devices cannot be unsealed, and the drill's server cannot reach any.
+#: https://openbao.org/docs/audit/
+_AUDIT_TABLES = (b"core/audit", b"core/local-audit")
+#: A quota refuses every request on a Unix socket, which has no client address.
+_QUOTAS = (b"sys/quotas/rate-limit/", b"sys/quotas/lease-count/")
+_PLUGINS = b"core/plugin-catalog/"
+_NAMESPACES = b"core/namespaces/"
+#: Vault 2 mounts it by itself, and nobody can remove it before a migration.
+_ONLY_IN_VAULT = "agent_registry"
+#: A message names at most so many paths.
+_NAMED = 20
+
+
+class _AuditTable(msgspec.Struct):
+    entries: list[msgspec.Raw] | None = None
+
+
+class _Namespace(msgspec.Struct):
+    path: str
+    unlock_key: str = ""
+
+
+class Survey:
+    """Collects from the records of a backup. Malformed ones are left to the server."""
+
+    def __init__(self, keyrings: Keyrings) -> None:
+        self.tables = MountCollector()
+        #: The storage paths of the records that the drill's copy leaves out.
+        self.left_out: list[bytes] = []
+        #: The namespaces whose API is locked.
+        self.locked: list[str] = []
+        #: The names in the catalog of external plugins.
+        self.plugins: set[str] = set()
+        self._keyrings = keyrings
+        self._sealed: set[bytes] = set()
+        self._audit_devices = self._quotas = self._unknown_mounts = 0
+
+    def take(self, path: bytes, value: bytes) -> None:
+        """Take a record as it is stored."""
+        if path.startswith(b"logical/"):  # nearly all records
+            return
+        prefix = namespace_prefix(path)
+        name = path[len(prefix) :]
+        if name == KEYRING_PATH and prefix not in self._keyrings.prefixes:
+            self._sealed.add(prefix)
+        elif name.startswith(_QUOTAS):
+            self.left_out.append(path)
+            self._quotas += 1
+        elif name.startswith(_PLUGINS):  # NAME, TYPE/NAME or TYPE/NAME/VERSION
+            self.plugins.add(name[len(_PLUGINS) :].decode("utf-8", "replace").split("/")[:2][-1])
+        elif name in _AUDIT_TABLES or self.tables.wants(path):
+            self._read(path, name, self._keyrings.decrypt(path, value))
+
+    def _read(self, path: bytes, name: bytes, text: bytes | None) -> None:
+        if text is None:
+            return
+        with suppress(ValueError, RecursionError):
+            if name in _AUDIT_TABLES:
+                devices = msgspec.json.decode(decompress(text), type=_AuditTable).entries or []
+                self._audit_devices += len(devices)
+                self.left_out += [path] if devices else []
+                return
+            self._unknown_mounts += self.tables.take(path, text)
+            if name.startswith(_NAMESPACES):
+                namespace = msgspec.json.decode(decompress(text), type=_Namespace)
+                self.locked += [namespace.path] if namespace.unlock_key else []
+
+    @property
+    def mounts(self) -> tuple[Mount, ...]:
+        """The secret engines and auth methods of all open namespaces."""
+        return (*self.tables.mounts, *self.tables.auth_mounts)
+
+    @property
+    def sealed_namespaces(self) -> list[str]:
+        """The paths of the namespaces whose keys were not given. They hide those below them."""
+        return sorted(path for path, folder in self.tables.namespaces.items() if folder in self._sealed)
+
+    def not_checked(self) -> list[str]:
+        """What the drill leaves out before it starts a server, for people."""
+        notes = [
+            f"the sealed namespace {path}: give its keys with --namespace-keys"
+            for path in self.sealed_namespaces
+        ]
+        if self._unknown_mounts:
+            notes.append(f"{count_in_words(self._unknown_mounts, 'mount record')} of unknown form: not asked")
+        if self._audit_devices:
+            notes.append(f"{count_in_words(self._audit_devices, 'audit device')}: out of the server's reach")
+        if self._quotas:
+            notes.append(f"{count_in_words(self._quotas, 'quota')}: the drill's requests would be refused")
+        return notes
+
+    def not_served(self) -> list[str]:
+        """What somebody who browses the backup will miss."""
+        plugins = [mount for mount in self.mounts if mount.external or mount.type in self.plugins]
+        counts = {"audit device": self._audit_devices, "quota": self._quotas}
+        return [
+            *(f"the sealed namespace {path}: give --namespace-keys" for path in self.sealed_namespaces),
+            *([f"the mounts of external plugins: {_names(plugins)}"] if plugins else []),
+            *(count_in_words(count, what) for what, count in counts.items() if count),
+        ]
+
+    def judge_mounts(self, refusals: Mapping[Mount, str], server: str) -> list[str]:
+        """Notes on the mounts that a drill's server cannot serve. Raises MountsNotServedError for others.
+
+        `refusals`: what the `server` answered for each mount that it does not serve.
+        """
+        external = [mount for mount in refusals if mount.external or mount.type in self.plugins]
+        own = [mount for mount in refusals if mount.type == _ONLY_IN_VAULT]
+        failed = [mount for mount in refusals if mount not in {*external, *own}]
+        if failed:
+            why = f"{server} does not serve {len(failed)} of {len(self.mounts)}: {_names(failed)}"
+            why += f"; not checked, as external plugins: {_names(external)}" if external else ""
+            details = "\n".join(f"{_names([mount])}: {answer}" for mount, answer in refusals.items())
+            raise MountsNotServedError("ask each mount of the backup", why, details=details)
+        notes = [f"{_names(external)}: a drill runs no external plugins"] if external else []
+        return notes + ([f"{_names(own)}: built into Vault 2, and not into {server}"] if own else [])
+
+
+def _names(mounts: list[Mount]) -> str:
+    named = ", ".join(f"{mount.full_path} ({mount.type})" for mount in mounts[:_NAMED])
+    return named if len(mounts) <= _NAMED else f"{named} and {len(mounts) - _NAMED} more"

@@ -1,0 +1,71 @@
+"""Serves a backup from a throwaway server: that of a drill, kept running for its caller."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from bao_backup.adapters.drill.programs import find_program
+from bao_backup.adapters.drill.server import NamespacedServer
+from bao_backup.adapters.openbao.setup import HttpServerSetup
+from bao_backup.core.drill.client import client_environment
+from bao_backup.core.drill.server_choice import release_of
+from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.flows.barrier.unseal import Unsealed
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.drill.browse import load_for_browsing
+from bao_backup.flows.drill.copy import DrillKeys, prepare_copy, temporary_files
+from bao_backup.flows.drill.server import RestoredServer
+
+
+@dataclass(frozen=True, kw_only=True)
+class BackupServer:
+    """A running, network-isolated server with the data of a backup. Printing it shows no token."""
+
+    #: "unix://PATH". Only this user can reach the socket.
+    address: str
+    #: A root token, which no other server knows.
+    token: str = field(repr=False)
+    #: Such as "OpenBao 2.7.2".
+    release: str
+    #: What the backup has, and this server does not serve.
+    left_out: tuple[str, ...]
+    #: The file that replaces ~/.bao and ~/.vault for clients.
+    client_config: Path
+
+    def environment(self, own: Mapping[str, str] | None = None) -> dict[str, str]:
+        """The variables `own` (default: ours), with this server in place of all settings of `bao`."""
+        own = os.environ if own is None else own
+        return client_environment(own, self.address, self.token, str(self.client_config))
+
+
+@contextmanager
+def serve_backup(source: SnapshotSource, unsealed: Unsealed, binary: Path | None) -> Iterator[BackupServer]:
+    """Verify the backup, and serve it until the block ends or this process is killed.
+
+    `binary`: the server program; None: one on the PATH. Raises the errors of a drill, except
+    DrillFailedError.
+    """
+    context = source.context
+    context.reporter.report("read and verify the backup")
+    prepared = prepare_copy(source, DrillKeys(unsealed, new_seal))
+    version = source.receipt.cluster.server_version if source.receipt else ""
+    program = find_program(binary, release_of(prepared.archive.original.inventory, version))
+    with temporary_files():
+        server = NamespacedServer(program)
+    with closing(server):
+        setup = HttpServerSetup(server.address)
+        with temporary_files(), tempfile.TemporaryFile(prefix="bao-backup-drill-") as scratch:
+            load_for_browsing(RestoredServer(server, setup, context), prepared, scratch, context)
+            config = server.write_client_config()
+        yield BackupServer(
+            address=server.shared_address,
+            token=setup.token,
+            release=str(program),
+            left_out=tuple(prepared.survey.not_served()),
+            client_config=config,
+        )

@@ -1,0 +1,24 @@
+"""A dynamically linked program runs in a root directory that has nothing else of this machine."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.adapters.drill.test_isolation import NAMESPACE
+
+from bao_backup.adapters.drill import confined
+from bao_backup.adapters.drill.launcher import Executable
+from bao_backup.adapters.drill.libraries import copy_libraries
+
+
+def test_a_program_with_shared_libraries(tmp_path: Path) -> None:
+    """`echo` stands in for the server: it prints its arguments. Without the copies it does not start."""
+    echo = shutil.which("echo")
+    command = [*NAMESPACE, sys.executable, "-m", confined.__name__, str(tmp_path), echo]
+    assert "cannot execute" in subprocess.run(command, capture_output=True, text=True, check=False).stderr
+    copy_libraries(Executable(Path(echo)), tmp_path)
+    assert subprocess.check_output(command, text=True) == "server -config=/server.json\n"
+    assert [file for file in tmp_path.rglob("*") if file.is_file() and ".so" not in file.name] == []

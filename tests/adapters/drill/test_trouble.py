@@ -1,0 +1,43 @@
+"""A server that fails by itself is told from one that this machine stops."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from bao_backup.adapters.drill.trouble import ServerWatch
+
+#: As OpenBao 2.7.2 and Vault 2.0.1 write it.
+GAVE_UP = '2026-12-25T21:05:18.793Z [ERROR] core: post-unseal setup failed: error="{}"'
+FULL = "[ERROR] storage.raft: failed to commit logs: error=write /data/raft.db: no space left on device"
+
+
+@pytest.mark.parametrize(
+    ("log", "end", "words", "of_machine"),
+    [
+        ("panic: page 7 is corrupt\n\ngoroutine 1", "exit 2", "it ended: panic: page 7 is corrupt", False),
+        ("fatal error: runtime: out of memory", "exit 2", "out of memory", True),
+        ("", "kill -KILL $$", "a signal ended it (killed)", True),
+        ("==> OpenBao shutdown triggered", "exit 0", "shutdown triggered", True),
+        (GAVE_UP.format("invalid character"), "", "post-unseal setup failed: invalid character", False),
+        (GAVE_UP.format("too many open files"), "", "too many open files", True),
+        (FULL, "", "no space left on device", True),
+        (GAVE_UP.format("context canceled"), "", None, None),
+        ("[ERROR] core: read-only post-unseal setup failed: error=x", "", None, None),
+    ],
+)
+def test_trouble(tmp_path: Path, log: str, end: str, words: str | None, *, of_machine: bool | None) -> None:
+    """From the process and from its log. What an earlier start wrote does not count."""
+    earlier = f"{FULL}\n"
+    (tmp_path / "log").write_text(f"{earlier}{log}\n")
+    with subprocess.Popen(["sh", "-c", end or "read _"], stdin=subprocess.PIPE) as process:
+        if end:
+            os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
+        trouble = ServerWatch(process.pid, tmp_path / "log", len(earlier)).trouble(failed=True)
+    if words is None:
+        assert trouble is None
+    else:
+        assert (words in trouble.why, trouble.of_machine) == (True, of_machine)

@@ -1,0 +1,46 @@
+"""`browse` without a real server: what it refuses before it starts one."""
+
+import subprocess
+import sys
+
+import pytest
+from tests.core.snapshot.archives import GENUINE
+from tests.flows.drill.backups import FACTS
+
+KEYS = ("--unseal-keys", "keys")
+
+
+@pytest.mark.parametrize(
+    ("words", "why"),
+    [
+        ([GENUINE, *KEYS, "--", "no-such-program"], "run no-such-program: there is no such program"),
+        ([GENUINE, *KEYS, "bao", "status"], "unexpected extra arguments (bao status)"),
+        ([GENUINE, "--", "true"], "one of --unseal-keys, --static-key, --transit and --kms is needed"),
+        ([*KEYS, "--", "true", "--help", "-v"], "find the snapshot latest: the file does not exist"),
+    ],
+)
+def test_wrong_usage(command, words, why):
+    """The words after -- are never ours."""
+    answer = command("browse", *map(str, words), config=None)
+    assert (answer.code, answer.out) == (1, "")
+    assert why in answer.complaint
+
+
+def test_piped_keys_and_no_terminal():
+    """The shell would end at once, and look like a success."""
+    words = [sys.executable, "-m", "bao_backup", "browse", GENUINE, "--unseal-keys", "-"]
+    done = subprocess.run(
+        words, input=FACTS["unseal_key"], capture_output=True, text=True, start_new_session=True, check=False
+    )
+    assert done.returncode == 1
+    assert "there is no terminal; name a command after --" in done.stderr
+
+
+@pytest.mark.parametrize(
+    "words", [("backup", "--target", "file:///nowhere"), ("secrets", "restore", GENUINE, "secret/a", *KEYS)]
+)
+def test_our_commands_do_not_mistake_it_for_production(command, monkeypatch, words):
+    """A restore into it would be lost, and nobody has the keys of its backup."""
+    for name in ("BAO_ADDR", "BAO_BACKUP_BROWSING"):
+        monkeypatch.setenv(name, "unix:///nowhere/api.sock")
+    assert "throwaway server of bao-backup browse" in command(*map(str, words), config=None).complaint

@@ -1,0 +1,162 @@
+"""The pages in real Chromium: texts stay texts, nothing is loaded, and phones and keyboards work."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+from demo.fleet import cluster, clusters, showing
+from tests.harness.chromium import DESKTOP, PHONE, Tab, chromium
+
+from bao_backup.cli.commands.catalog.report_page import format_page
+from bao_backup.core.catalog import report
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.evidence import DrilledBackup
+from bao_backup.core.catalog.holds import Hold, HoldKind, Release
+from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
+from bao_backup.core.health.finding import Code, found
+from bao_backup.pages.status import Event
+
+pytestmark = pytest.mark.servers
+
+NOW = datetime.now(UTC)
+#: Ends an attribute, an element and a shell word; is markup, a template, part of a URL, and too long.
+TEXT = (
+    "\"'></title></pre><img src=/x onerror=alert(1)><script>alert(1)</script>{{7*7}}&amp;#?%2f$(x)" + "W" * 80
+)
+#: With a mark that would turn the text behind it round.
+HOSTILE = f"{TEXT}\u202e"
+#: The elements whose text has too little contrast for WCAG's level AA.
+FAINT = """
+[...document.querySelectorAll('body *')].filter(e => {
+  if (![...e.childNodes].some(n => n.nodeType == 3 && n.data.trim())) return false;
+  const light = c => c.match(/[\\d.]+/g).slice(0, 3).map(v => ((v / 255 + .055) / 1.055) ** 2.4)
+    .reduce((sum, v, i) => sum + v * [.2126, .7152, .0722][i], .05);
+  let back = e;
+  while (getComputedStyle(back).backgroundColor == 'rgba(0, 0, 0, 0)') back = back.parentElement;
+  const ratio = light(getComputedStyle(e).color) / light(getComputedStyle(back).backgroundColor);
+  return Math.max(ratio, 1 / ratio) < 4.5;
+}).map(e => e.outerHTML)
+"""
+
+
+@pytest.fixture(scope="module")
+def tab() -> Iterator[Tab]:
+    """One browser for all tests."""
+    with chromium() as browser:
+        yield browser
+
+
+def check(tab: Tab, url: str, hostile: int) -> None:
+    """The page shows the hostile text so often, as text, and fits a desk by day and a phone by night."""
+    for width, dark, background in ((DESKTOP, False, "rgb(245, 246, 248)"), (PHONE, True, "rgb(17, 21, 28)")):
+        tab.open(url, width=width, dark=dark)
+        assert tab.texts("script, img, iframe, link, [onerror], [style]") == []
+        (text,) = tab.texts("body")
+        assert (text.count(TEXT), text.count("\u202e")) == (hostile, 0)
+        assert tab.value("getComputedStyle(document.body).backgroundColor") == background
+        assert tab.value("document.documentElement.scrollWidth") == width
+        assert (
+            tab.value("[...document.querySelectorAll('time')].filter(e => e.getClientRects()[1]).length") == 0
+        )
+        assert tab.value(FAINT) == []
+        assert len(tab.reported("Network.requestWillBeSent")) == 1
+        assert tab.reported("Log.entryAdded") == []
+
+
+def test_hostile_texts_in_the_status_page(tab: Tab) -> None:
+    """In every text of a cluster, of its events, of the manager's findings, and in the filter."""
+    known = cluster(
+        "a/b",
+        failures=3,
+        last_backup_name=HOSTILE,
+        last_failure_reason=HOSTILE,
+        last_failure_message=HOSTILE,
+        last_backup_duration=HOSTILE,
+        last_recovery_duration=HOSTILE,
+        history=HOSTILE,
+        waiting=WaitingSlot(slot=NOW, reason=HOSTILE, message=HOSTILE),
+        schedule=ObservedSchedule(expression=HOSTILE, time_zone=HOSTILE, since=NOW),
+    )._replace(namespace=HOSTILE, name=HOSTILE)
+    with showing([known], [Event(NOW, HOSTILE, HOSTILE, warning=True)]) as (url, health):
+        health.report("test", [found(Code.RECEIVER_FAILING, NOW, HOSTILE, remedy=HOSTILE, subject=HOSTILE)])
+        check(tab, url, 8)
+        link = tab.value("document.querySelector('tbody a').href")
+        check(tab, f"{url}?q={link.rpartition('=')[2]}", 8)
+        assert tab.value("document.querySelector('input').value").strip() == TEXT
+        check(tab, link, 16)
+        assert tab.value("document.title").count(TEXT) == 2
+        words = shlex.split(tab.texts("pre")[0])[3:]
+        assert words == ["--cluster", f"{TEXT} /{TEXT} ", "--key", f"{TEXT} "]
+
+
+def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
+    """In everything that comes from the store."""
+    drill = DrilledBackup(
+        time=NOW, passed=True, level=HOSTILE, seconds=1, server_version=HOSTILE, tool=HOSTILE
+    )
+    checks = (
+        report.Finding(kind=AttestationKind.VERIFIED, time=NOW, passed=False, message=HOSTILE),
+        report.Finding(kind=AttestationKind.DRILLED, time=NOW, signed_by=HOSTILE, drill=drill),
+    )
+    texts = dict.fromkeys(("key", "sha256", "why", "signed_by", "cluster_id"), HOSTILE)
+    backups = (report.ReportedBackup(taken=NOW, size=1, good=True, findings=checks, **texts),)
+    since, said = NOW - timedelta(days=7), dict.fromkeys(("backup", "by", "reason"), HOSTILE)
+    made = report.Report(
+        location=HOSTILE,
+        prefix=HOSTILE,
+        since=since,
+        until=NOW,
+        trusted_keys=(HOSTILE,),
+        totals=report.totals(backups, since),
+        recovery_point=report.recovery_point([NOW], since, NOW),
+        recovery_time=report.recovery_time(backups),
+        backups=backups,
+        rejected=(report.RejectedStatement(key=HOSTILE, why=HOSTILE),),
+        holds=(Hold(kind=HoldKind.PINNED, **said),),
+        releases=(Release(kind=AttestationKind.UNPINNED, time=NOW, ended=(HOSTILE,), **said),),
+    )
+    page = tmp_path / "report.html"
+    page.write_text(format_page(made, None), encoding="utf-8")
+    check(tab, page.as_uri(), 26)
+
+
+def test_by_keyboard_and_without_scripts(tab: Tab) -> None:
+    """From the fleet through the filter to a cluster, whose timeline and charts are drawn."""
+
+    def tab_to(selector: str) -> None:
+        for _ in range(15):
+            tab.press("Tab")
+            if tab.value(f"document.activeElement.matches('{selector}')"):
+                assert tab.value("getComputedStyle(document.activeElement).outlineStyle") == "solid"
+                return
+        pytest.fail(f"the keyboard does not reach {selector}")
+
+    with showing(clusters()) as (url, _):
+        check(tab, url, 0)
+        assert tab.texts("tbody .badge") == ["Critical", "Warning", "Healthy", "Healthy", "Healthy"]
+        tab_to("input")
+        tab.call("Input.insertText", text="Vault")
+        with tab.loading():
+            tab.press("Enter")
+        assert tab.texts("tbody a") == ["staging/vault", "payments/vault"]
+        tab_to("tbody a")
+        with tab.loading():
+            tab.press("Enter")
+        assert tab.texts("h1") == ["staging/vault Critical"]
+        assert tab.texts(".legend span") == ["25 done", "4 failed", "2 missed"]
+        drawn = "[...document.querySelectorAll('.charts rect')].filter(e => e.getBBox().height > 10).length"
+        assert tab.value(drawn) == 2 * 25
+        check(tab, tab.value("location.href"), 0)
+
+
+def test_the_policy_stops_markup_that_got_through(tab: Tab) -> None:
+    """A second line of defence behind the escaping."""
+    with showing([]) as (url, _):
+        tab.open(url)
+        add = "document.body.append(Object.assign(document.createElement('{}'), {{text: 'window.ran = 1'}}))"
+        tab.value(add.format("script"))
+        assert tab.value("window.ran") is None

@@ -1,0 +1,132 @@
+"""`browse` with real servers and their own programs, for a user whose shell is set up for production."""
+
+import json
+import os
+import stat
+import subprocess
+import sys
+from functools import partial
+from pathlib import Path
+
+import pytest
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.openbao.server_program import OPENBAO, program
+from tests.harness.process import wait_until
+from tests.servers.barrier.test_drill import is_over
+from tests.terminal.keyboard import CTRL_C, Keyboard
+from tests.terminal.test_child import has_ended
+
+from bao_backup.api import Keys, open_snapshot
+
+pytestmark = pytest.mark.servers
+
+PROMPT = "(backup) $ "
+BROWSE = [sys.executable, "-m", "bao_backup", "browse"]
+
+
+@pytest.fixture
+def production():
+    """Stands for the user's own server and proxy. Nobody may call it."""
+    with HttpServer(lambda _request: HttpResponse(500)) as server:
+        yield server
+        assert not server.requests
+
+
+def settle_in(home, production, *, helper):
+    """Fill a home directory, and return the user's variables."""
+    home.mkdir()
+    settings = {"ADDR": production.url, "AGENT_ADDR": production.url, "TOKEN": "mine", "NAMESPACE": "mine"}
+    variables = {f"{each}_{name}": value for each in ("BAO", "VAULT") for name, value in settings.items()}
+    (home / ".bashrc").write_text("".join(f"export {name}={value}\n" for name, value in variables.items()))
+    (home / ".vault-token").write_text("mine")
+    (home / ".bash_history").write_text("ls\n" * 600)
+    if helper:
+        (home / "helper").write_text(f"#!/bin/sh\ntouch {home}/called\n")
+        (home / "helper").chmod(0o700)
+        for name in (".bao", ".vault"):
+            (home / name).write_text(f'token_helper = "{home}/helper"')
+    shell = {"SHELL": "/bin/bash", "TERM": "dumb", "COLUMNS": "500", "BASH_ENV": str(home / ".bashrc")}
+    return variables | shell | {"HOME": str(home), "PATH": os.environ["PATH"], "HTTP_PROXY": production.url}
+
+
+def files_in(home):
+    """Name -> content. Vault's libraries make empty folders."""
+    return {file: file.read_bytes() for file in home.rglob("*") if file.is_file()}
+
+
+def test_a_shell(lived_in, production, tmp_path):
+    """Keys from a pipe, or typed. It survives Ctrl-C, changes no file of the user, and leaves nothing."""
+    server, home, temporary = program(lived_in.server), tmp_path / "home", tmp_path / ("long " * 20)
+    temporary.mkdir()
+    variables = settle_in(home, production, helper=server.is_openbao) | {"TMPDIR": str(temporary)}
+    before = files_in(home)
+    words = [*BROWSE, lived_in.snapshot, "--unseal-keys", "-", "--server-binary", server.binary]
+    if server.is_openbao:
+        words = ["sh", "-c", 'cat "$0" | "$@"', lived_in.options[1], *words]
+    with Keyboard(words, variables | {"B": str(server.binary)}) as person:
+
+        def run(line):
+            person.type(f"{line}\n")
+            return person.expect(PROMPT).splitlines()[1:]
+
+        for number, key in enumerate([] if server.is_openbao else lived_in.keys[:3], 1):
+            person.expect(f"Unseal key {number} of 3")
+            person.type(f"{key}\n")
+        greeting = person.expect(PROMPT)
+        assert "not in this server: 2 audit devices" in greeting
+        assert ("the sealed namespace tenant/" in greeting) == server.is_openbao
+        person.type("cat ~/.vault-token -\n")
+        person.expect("mine")
+        person.type(CTRL_C)
+        person.expect(PROMPT)
+        assert run("$B kv get -field=password kv/app/db | cat; echo") == ["of version 2"]
+        assert (
+            run("$B login -method=userpass username=ada password='a password' >&2 2>&-; echo $?")[-1] == "0"
+        )
+        assert run("env | grep -c -e =mine -e _ADDR=http") == ["0"]
+        person.type("exit 3\n")
+        assert person.process.wait(300) == 3
+    assert not [key for key in lived_in.keys if key in person.screen]
+    assert files_in(home) == before
+    assert is_over(temporary)
+
+
+def test_a_command_whose_parent_is_killed(lived_in_of, production, tmp_path):
+    """Only the command's own output is on standard output. Then server, folder and command are gone."""
+    backup, binary = lived_in_of(OPENBAO), program(OPENBAO).binary
+    variables = settle_in(tmp_path / "home", production, helper=False)
+    temporary = tmp_path / "tmp"
+    temporary.mkdir()
+    script = '"$0" read -format=json tenant/secret/app | tr -d "\\n"; echo; echo $$; exec sleep 3600'
+    words = [*BROWSE, backup.snapshot, *backup.options, *backup.namespace_options, "--server-binary", binary]
+    with subprocess.Popen(
+        [*words, "--", "bash", "-c", script, binary],
+        stdout=subprocess.PIPE,
+        env=variables | {"TMPDIR": str(temporary)},
+    ) as process:
+        try:
+            assert json.loads(process.stdout.readline())["data"] == {"namespace": "tenant"}
+            child = int(process.stdout.readline())
+            (folder,) = temporary.iterdir()
+            modes = [stat.S_IMODE(Path(each).stat().st_mode) for each in (folder, folder / "api.sock")]
+            assert [mode & 0o077 for mode in modes] == [0, 0]
+        finally:
+            process.kill()
+    wait_until("the end of the server", partial(is_over, temporary), seconds=30)
+    wait_until("the end of the command", partial(has_ended, child), seconds=30)
+
+
+def test_the_api_decrypts_with_a_key_of_that_day(cluster_of, tmp_path, capfd):
+    """The key is deleted in the cluster. Nothing is printed, and the server ends with its block."""
+    cluster, snapshot, keys = cluster_of(OPENBAO, 1), tmp_path / "backup.snap", tmp_path / "keys"
+    keys.write_text(cluster.unseal_key)
+    cluster.ask("PUT", "sys/mounts/lost", {"type": "transit"})
+    encrypted = cluster.ask("PUT", "lost/encrypt/app", {"plaintext": "aGVsbG8="})["data"]["ciphertext"]
+    cluster.command("operator", "raft", "snapshot", "save", str(snapshot))
+    cluster.ask("DELETE", "sys/mounts/lost")
+    with open_snapshot(snapshot, Keys(unseal_keys=keys)).browse(server_binary=cluster.binary) as server:
+        words = [cluster.binary, "write", "-field=plaintext", "lost/decrypt/app", f"ciphertext={encrypted}"]
+        assert subprocess.check_output(words, env=server.environment()) == b"aGVsbG8="
+        assert server.token not in repr(server)
+    assert not server.client_config.parent.exists()
+    assert capfd.readouterr() == ("", "")

@@ -1,0 +1,128 @@
+"""The three verdicts of a drill on real servers, and what each leaves in the store."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from base64 import b64decode
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from tests.flows.drill.backups import stored_backup
+from tests.harness.openbao.lived_in import THRESHOLD, LivedIn
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+
+from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
+from bao_backup.api import BaoBackupError, Keys, open_catalogue
+from bao_backup.cli.main import main
+from bao_backup.core.barrier.seal_key import LocalSealKey
+from bao_backup.core.barrier.shamir import combine
+from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.flows.barrier.reseal import reseal
+from bao_backup.flows.barrier.unseal import unseal
+
+pytestmark = pytest.mark.servers
+
+KEY = "default/prod/2026-11-22T02-00-00Z-00000002.snap"
+
+
+class Target:
+    """A folder with one good backup."""
+
+    def __init__(self, folder: Path, capfd: pytest.CaptureFixture[str]) -> None:
+        self._folder, self._capfd = folder, capfd
+        folder.mkdir()
+        self.catalogue = open_catalogue(folder.as_uri(), "default/prod")
+
+    def store(self, body: bytes) -> None:
+        """Put the snapshot there, with a receipt."""
+        (self._folder / KEY).parent.mkdir(parents=True)
+        (self._folder / KEY).write_bytes(body)
+        assert self.run("verify", KEY)[0] == 0
+
+    def run(self, *words: str) -> tuple[int, dict, str]:
+        """The exit code, the JSON and the messages of a command."""
+        code = main([*words, "--target", f"file://{self._folder}", "--output", "json"])
+        shown = self._capfd.readouterr()
+        return code, json.loads(shown.out or "{}"), shown.err
+
+    def verdicts(self) -> tuple[bool, list[dict]]:
+        """Whether the report counts the backup as good, and the statements of its drills."""
+        _, report, _ = self.run("report", "--since", "2026-01-01T00:00:00Z")
+        drills = [each["drill"] for each in report["backups"][0]["findings"] if each["kind"] == "drilled"]
+        return report["totals"]["good"] == 1, drills
+
+
+@pytest.fixture
+def target(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> Target:
+    """An empty target."""
+    return Target(tmp_path / "store", capfd)
+
+
+def test_a_lived_in_cluster_passes(
+    lived_in: LivedIn, target: Target, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Launchers of both products are on the PATH. Vault is dynamically linked. Every key is used."""
+    launchers = tmp_path / "bin"
+    launchers.mkdir()
+    (launchers / "bao").write_text('#!/bin/sh\nexec "$WHERE_BAO_IS" "$@"\n')
+    child = f"subprocess.call([{str(program(VAULT).binary)!r}, *sys.argv[1:]])"
+    (launchers / "vault").write_text(f"#!{sys.executable}\nimport subprocess, sys\nsys.exit({child})\n")
+    for launcher in launchers.iterdir():
+        launcher.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{launchers}:{os.environ['PATH']}")
+    monkeypatch.setenv("WHERE_BAO_IS", str(program(OPENBAO).binary))
+    target.store(lived_in.snapshot.read_bytes())
+    canaries = [*lived_in.secrets, *(["team/secret/app", "tenant/secret/app"] * (lived_in.server == OPENBAO))]
+    wanted = [f"--canary={path}" for path in canaries]
+    (tmp_path / "wrong").write_text(os.urandom(33).hex())
+    keys = (*lived_in.options, f"--unseal-keys={tmp_path / 'wrong'}", *lived_in.namespace_options)
+    code, result, messages = target.run("drill", *keys, *wanted)
+    assert code == 0, messages
+    product = "OpenBao" if lived_in.server == OPENBAO else "Vault"
+    assert (result["level"], result["product"], result["backupProduct"]) == ("Answered", product, product)
+    assert result["mounts"] == result["mountsAnswered"] > 10
+    assert any("quota" in each for each in result["notChecked"])
+    assert not any("namespace" in each for each in result["notChecked"])
+    assert ["key 6" in each for each in result["warnings"]] == [True]
+    good, (said,) = target.verdicts()
+    assert (good, said["passed"], said["canaries"]) == (True, True, canaries)
+    same = ("product", "records", "recordsHeld", "mounts", "mountsAnswered", "notChecked")
+    assert {name: said[name] for name in same} == {name: result[name] for name in same}
+    assert not [key for key in (*lived_in.keys, lived_in.root_token) if key in f"{result}{messages}"]
+
+
+def test_the_other_product_names_what_it_cannot_serve(
+    lived_in_of: Callable[[str], LivedIn], target: Target
+) -> None:
+    """The check before a migration says nothing against the backup."""
+    vault = lived_in_of(VAULT)
+    target.store(vault.snapshot.read_bytes())
+    keys = Keys(unseal_keys=Path(vault.options[1]))
+    with pytest.raises(BaoBackupError) as raised:
+        target.catalogue.drill(keys=keys, server_binary=program(OPENBAO).binary)
+    assert (raised.value.exit_code, raised.value.reason) == (1, "MountsNotServed"), raised.value.message
+    assert "ldap/ (ldap), auth/ldap/ (ldap)" in raised.value.why
+    assert "(kv)" not in raised.value.why
+    assert target.verdicts() == (True, [])
+
+
+def test_a_backup_that_no_server_can_start_with(
+    lived_in_of: Callable[[str], LivedIn], target: Target, tmp_path: Path
+) -> None:
+    """Each checksum and tag is right, but an entry of the mount table is no JSON. That is remembered."""
+    cluster, aes, seal = lived_in_of(OPENBAO), load_aes_gcm(), new_seal()
+    source = stored_backup(cluster.snapshot.read_bytes())
+    key = combine([b64decode(share) for share in cluster.keys[:THRESHOLD]])
+    opened = unseal(source, lambda _barrier: LocalSealKey([key], aes), aes)
+    broken = opened.keyrings.root.encrypt(b"core/mounts/broken", os.urandom(12), b"{broken")
+    target.store(b"".join(reseal(source, opened, seal, {b"core/mounts/broken": broken}).chunks))
+    (tmp_path / "keys").write_text(seal.shares[0].hex())
+    options = ("--unseal-keys", str(tmp_path / "keys"), "--server-binary", str(program(OPENBAO).binary))
+    code, _, messages = target.run("drill", *options)
+    assert (code, "as a control" in messages, "do not rely" in messages) == (6, True, True), messages
+    good, (said,) = target.verdicts()
+    assert (good, said["passed"], said["reason"], said["level"]) == (False, False, "DrillFailed", "Loaded")
+    assert "mount table" in said["message"]
