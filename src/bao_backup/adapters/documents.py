@@ -7,12 +7,16 @@ import json
 import re
 import sys
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from difflib import SequenceMatcher
 from pathlib import Path
 from typing import Any, NamedTuple, TextIO
 
 import yaml
 
+from bao_backup.core.decoding import decode_text, name_look_alike
+from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
+from bao_backup.core.documents.groups import GROUPS
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 
 ENDINGS = (".yaml", ".yml", ".json")
@@ -21,11 +25,14 @@ LARGEST_FILE = 8 * 1024 * 1024
 #: Stands for the standard input.
 STANDARD_INPUT = Path("-")
 _MERGE = "tag:yaml.org,2002:merge"
+_INT = "tag:yaml.org,2002:int"
+#: Parts with fields of Kubernetes, where octal is meant: the mode of a volume.
+_OF_KUBERNETES = ("jobTemplate", "status")
 #: Values in one YAML document, each counted as often as aliases repeat it.
 MOST_VALUES = 100_000
 #: For the head of each file of documents that this program writes.
 SCHEMA_COMMENT = """\
-# docs/fields.md explains every field. Editors complete them after
+# docs/reference/fields.md explains every field. Editors complete them after
 # `bao-backup schema > bao-backup.schema.json`:
 # yaml-language-server: $schema=bao-backup.schema.json
 """
@@ -39,14 +46,39 @@ class Document(NamedTuple):
     #: The whole file, and the document's number in it.
     text: str
     number: int
+    #: Its path in a `List`, such as "items[2].". Empty outside of one.
+    item: str = ""
 
     def with_places(self, problems: Iterable[Problem]) -> list[Problem]:
         """The problems with the file and line of their field, or of what should contain it."""
-        node = list(yaml.compose_all(self.text, Loader=_Loader))[self.number]
-        return [
-            Problem(f"{self.source}:{_line_of(node, problem.path)}: {problem.path}", problem.expected)
-            for problem in problems
-        ]
+        return [Problem(f"{self._place_of(each.path)}: {each.path}", each.expected) for each in problems]
+
+    def warnings(self) -> list[Problem]:
+        """What YAML reads otherwise than its author probably meant, with file and line."""
+        found: list[Problem] = []
+        if self.has_mistyped_kind:
+            found.append(Problem("kind", f"this document is ignored; did you mean {CLUSTER_KIND}?"))
+        if self.content.get("kind") == CLUSTER_KIND and (node := self._node()):
+            found += _surprises(find_node(node, self.item)[1], "")
+        return self.with_places(found)
+
+    @property
+    def has_mistyped_kind(self) -> bool:
+        """Whether it is no cluster, but its kind resembles that of one, or it has `spec.backup`."""
+        kind, spec = str(self.content.get("kind"))[:100], self.content.get("spec")
+        if kind == CLUSTER_KIND:
+            return False
+        ours = str(self.content.get("apiVersion", API_VERSION)).partition("/")[0] in GROUPS
+        asks = ours and isinstance(spec, dict) and "backup" in spec
+        return asks or SequenceMatcher(None, kind.lower(), CLUSTER_KIND.lower()).ratio() > 0.9
+
+    def _place_of(self, field: str) -> str:
+        node = self._node()
+        return f"{self.source}:{find_node(node, self.item + field)[0]}" if node else str(self.source)
+
+    def _node(self) -> yaml.Node | None:
+        nodes = _compose(self.text)
+        return nodes[self.number] if nodes else None
 
 
 def document_files(path: Path) -> list[Path]:
@@ -76,31 +108,96 @@ def read_documents(path: Path) -> list[Document]:
         data = _standard_input(sys.stdin) if path == STANDARD_INPUT else _content_of(path)
         if len(data) > LARGEST_FILE:
             raise ConfigurationError(doing, f"it is larger than {LARGEST_FILE} bytes")
-        text = data.decode("utf-8-sig")
+        text = decode_text(data)
         # YAML refuses an escaped emoji, which JSON writes as two halves.
         loaded = [_load_json(text)] if path.suffix == ".json" else list(yaml.load_all(text, Loader=_Loader))
     except OSError as error:
         raise ConfigurationError(doing, error.strerror or "unreadable") from error
     except UnicodeDecodeError as error:
-        raise ConfigurationError(doing, "it is not UTF-8 text") from error
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise ConfigurationError(
+            doing, f"it is not UTF-8 text (line {line})", hint="save it as UTF-8"
+        ) from None
     except _ManyValuesError as error:
         raise ConfigurationError(doing, f"its aliases stand for more than {MOST_VALUES} values") from error
     except RecursionError as error:
         raise ConfigurationError(doing, "it is nested too deeply") from error
     except json.JSONDecodeError as error:
         where = f"line {error.lineno}, column {error.colno}"
-        raise ConfigurationError(doing, f"it is not JSON: {error.msg} ({where})") from error
+        raise ConfigurationError(
+            doing, f"it is not JSON: {error.msg} ({where})", hint=_advice(text, error.lineno - 1)
+        ) from error
     except yaml.YAMLError as error:
-        raise ConfigurationError(doing, f"it is not YAML: {_where(error)}") from error
-    documents = []
-    for number, content in enumerate(loaded):
-        if content is None:
-            continue
-        if not isinstance(content, dict):
-            raise ConfigurationError(doing, "a document in it is not a mapping of names to values")
-        _check_json_values(content, doing)
-        documents.append(Document(path, content, text, number))
-    return documents
+        marks = (getattr(error, name, None) for name in ("context_mark", "problem_mark"))
+        hint = _advice(text, *(mark.line for mark in marks if mark))
+        raise ConfigurationError(doing, f"it is not YAML: {_where(error)}", hint=hint) from error
+    except (ValueError, KeyError):  # as for "0x_" or "!!bool maybe"; the cause would quote the value
+        raise ConfigurationError(doing, "a value in it is not of its YAML type", hint="quote it") from None
+    return [
+        document
+        for number, content in enumerate(loaded)
+        if content is not None
+        for document in _unpack(Document(path, content, text, number))
+    ]
+
+
+def _unpack(document: Document) -> list[Document]:
+    """The document, or the items of a `List`, as which kubectl prints several objects."""
+    doing = f"read {document.source}"
+    content: object = document.content
+    if not isinstance(content, dict):
+        hint = _advice(document.text, *range(document.text.count("\n") + 1))
+        raise ConfigurationError(doing, "a document in it is not a mapping of names to values", hint=hint)
+    _check_json_values(content, doing)
+    if not (str(content.get("kind")).endswith("List") and isinstance(content.get("items"), list)):
+        return [document]
+    return [
+        each
+        for number, item in enumerate(content["items"])
+        for each in _unpack(document._replace(content=item, item=f"{document.item}items[{number}]."))
+    ]
+
+
+def _advice(text: str, *numbers: int) -> str | None:
+    """The usual cause of a syntax error in these lines, counted from 0, or in the line before."""
+    lines = text.split("\n")
+    for number in (*reversed(numbers), *(each - 1 for each in numbers)):
+        line = lines[number] if 0 <= number < len(lines) else ""
+        if name := name_look_alike(line.partition(" #")[0]):
+            return f"line {number + 1} has {name}: type it again"
+        if re.search(r": +[*@]", line):
+            return 'quote a value that begins with * or @, as in schedule: "*/5 * * * *"'
+        if line.startswith("```"):
+            return f"remove the fence of Markdown in line {number + 1}"
+        if re.match(r" *\t", line):
+            return f"indent line {number + 1} with spaces, not with a tab"
+    return None
+
+
+def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:
+    """Numbers that are not decimal, and names with a character that only looks like a space."""
+    if isinstance(node, yaml.MappingNode):
+        for key, value in node.value:
+            field = f"{path}.{key.value}" if path else str(key.value)
+            if name := name_look_alike(str(key.value)):
+                yield Problem(field, f"this field is ignored: its name has {name}")
+            elif key.value not in _OF_KUBERNETES:
+                yield from _surprises(value, field)
+    elif node.tag == _INT and re.fullmatch(r"0[0-7]+|[0-9]+(?::[0-9]+)+", node.value):
+        number = yaml.safe_load(node.value)
+        if str(number) != (node.value.lstrip("0") or "0"):
+            yield Problem(
+                path, f"YAML reads {node.value} as {number}; write a decimal number without a leading 0"
+            )
+
+
+@functools.lru_cache(maxsize=1)
+def _compose(text: str) -> list[yaml.Node]:
+    """The nodes of a file's documents, which know their lines. Empty for JSON that is not YAML."""
+    try:
+        return list(yaml.compose_all(text, Loader=_Loader))
+    except yaml.YAMLError:
+        return []
 
 
 def _content_of(path: Path) -> bytes:
@@ -141,7 +238,8 @@ def _twice(name: object) -> str:
     return f"{name} stands there twice"
 
 
-def _line_of(node: yaml.Node, field: str) -> int:
+def find_node(node: yaml.Node, field: str) -> tuple[int, yaml.Node]:
+    """The line and node of a field, or of the last part on its path that is there."""
     line = node.start_mark.line
     for part in re.findall(r"[^.\[\]]+", field):
         if isinstance(node, yaml.MappingNode):
@@ -154,7 +252,7 @@ def _line_of(node: yaml.Node, field: str) -> int:
             line = node.start_mark.line
         else:
             break
-    return int(line) + 1
+    return int(line) + 1, node
 
 
 def _where(error: yaml.YAMLError) -> str:

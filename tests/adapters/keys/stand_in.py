@@ -17,12 +17,17 @@ class KeyService(HttpServer):
     def __init__(self, key: bytes, wrapped: bytes = b"the wrapped data key") -> None:
         self.wrapped = wrapped
         self.denied = False
+        #: Google's key version is disabled.
+        self.disabled = False
+        #: The Authorization header of the last request.
+        self.authorization = ""
         self._plaintext = b64encode(key).decode()
         super().__init__(self._decrypt)
 
     def _decrypt(self, request: HttpRequest) -> HttpResponse:
         if request.path == "/token":
             return json_response(200, {"access_token": "of-the-stand-in", "expires_in": 3600})
+        self.authorization = request.headers.get("authorization", "")
         if request.headers.get("x-amz-target") == "TrentService.Decrypt":
             return self._as_amazon(json.loads(request.body))
         if request.path == f"/v1/{GOOGLE_KEY}:decrypt":
@@ -32,11 +37,17 @@ class KeyService(HttpServer):
     def _as_amazon(self, asked: dict[str, str]) -> HttpResponse:
         if self.denied:
             return json_response(400, {"__type": "AccessDeniedException"})
-        if b64decode(asked["CiphertextBlob"]) != self.wrapped or asked["KeyId"] != AWS_KEY:
+        if b64decode(asked["CiphertextBlob"]) != self.wrapped or asked["KeyId"] not in {
+            AWS_KEY,
+            AWS_KEY.rpartition("/")[2],
+        }:
             return json_response(400, {"__type": "IncorrectKeyException"})
         return json_response(200, {"Plaintext": self._plaintext, "KeyId": AWS_KEY})
 
     def _as_google(self, asked: dict[str, str]) -> HttpResponse:
+        if self.disabled:
+            error = {"code": 400, "message": "it is not enabled", "status": "FAILED_PRECONDITION"}
+            return json_response(400, {"error": error})
         if self.denied or b64decode(asked["ciphertext"]) != self.wrapped:
             code = 403 if self.denied else 400
             return json_response(code, {"error": {"code": code, "message": "refused"}})

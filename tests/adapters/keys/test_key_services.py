@@ -114,6 +114,26 @@ def test_each_service(seal: str, tmp_path: Path, login: dict[str, str]) -> None:
         assert (answer.code, "KeysRefused" in answer.err) == (6, True)
 
 
+def test_a_disabled_key_version_is_no_wrong_key(tmp_path, login):
+    """Google answers both with the status 400."""
+    snapshot = tmp_path / "backup.snap"
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by("gcpckms", GOOGLE_KEY, service.wrapped))
+        service.disabled = True
+        answer = prove(snapshot, GOOGLE_KEY, service, login)
+    assert (answer.code, "the key version is disabled" in answer.err) == (1, True)
+
+
+def test_a_key_without_its_region(tmp_path, login):
+    """AWS_REGION counts before AWS_DEFAULT_REGION, as in the AWS CLI."""
+    snapshot = tmp_path / "backup.snap"
+    regions = {"AWS_REGION": "eu-central-1", "AWS_DEFAULT_REGION": "us-west-2"}
+    with KeyService(DATA_KEY) as service:
+        snapshot.write_bytes(sealed_by("awskms", AWS_KEY, service.wrapped))
+        answer = prove(snapshot, AWS_KEY.rpartition("/")[2], service, login | regions)
+    assert (answer.code, "/eu-central-1/kms/" in service.authorization) == (0, True), answer.err
+
+
 def test_a_key_that_the_archive_names_is_not_asked(tmp_path: Path, login: dict[str, str]) -> None:
     """An attacker with write access to the store could name a key of their own."""
     snapshot = tmp_path / "backup.snap"

@@ -5,13 +5,13 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import time
 from base64 import b64decode
 from pathlib import Path
 
 import pytest
 from tests.cli.world import World, finish, plain_environment, start
 from tests.core.snapshot.archives import GENUINE
+from tests.harness.process import wait_until
 
 FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())
 KEY = b64decode(FACTS["unseal_key"])
@@ -43,6 +43,7 @@ COMMANDS = {
     "prove": ("prove", "latest"),
     "list": ("secrets", "list", "latest", "secret"),
     "diff": ("secrets", "diff", "latest", "latest"),
+    "history": ("secrets", "history", "secret/app"),
     "a missing field": ("secrets", "get", "latest", "secret/app/7", "--field", "none"),
     "a missing secret": ("secrets", "get", "latest", "secret/none"),
     "a server that is not there": (
@@ -69,10 +70,9 @@ def test_a_process_that_dies(folder: Path) -> None:
     process.stdin.write(FACTS["unseal_key"])
     process.stdin.flush()
     proc = Path(f"/proc/{process.pid}")
-    deadline = time.monotonic() + 30
-    while "Max core file size        0 " not in (proc / "limits").read_text():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    wait_until(
+        "its limit", lambda: "Max core file size        0 " in (proc / "limits").read_text(), seconds=30
+    )
     seen = (proc / "cmdline").read_bytes() + (proc / "environ").read_bytes()
     assert not [secret for secret in SECRETS if secret in seen]
     process.send_signal(signal.SIGABRT)

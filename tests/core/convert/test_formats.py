@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from bao_backup.core.convert.conversion import Conversion, SecretValue
+from bao_backup.core.convert.conversion import FILL_IN, Conversion, SecretValue
 from bao_backup.core.convert.formats import convert
 from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.resolve.local import settings_from_document
 
 SERVER = "https://vault-0.example:8200"
@@ -277,29 +277,82 @@ def test_an_unknown_setting_is_named(content: dict[str, Any]) -> None:
     )
 
 
+LOCAL = {**VAULT, "storage_type": "local", "path_prefix": "/a"}
+
+
+def agent_with(**storages: Any) -> dict[str, Any]:
+    """The agent's configuration with these storages."""
+    return {"vault": {"url": SERVER}, "snapshots": {"storages": storages}}
+
+
 @pytest.mark.parametrize(
-    ("content", "expected"),
+    ("content", "field", "expected"),
     [
-        ({"kind": "Deployment"}, "expected a configuration of"),
-        ({**VAULT, "storage_type": "tape"}, "expected one of local, aws-s3"),
-        ({**VAULT, "storage_type": "aws-s3"}, "aws_s3_bucket: it is missing"),
-        ({**VAULT, "storage_type": "local", "path_prefix": "here"}, "the path is not absolute"),
-        ({**VAULT, "storage_type": "local", "path_prefix": "/a", "interval": "1d"}, "Go duration"),
-        (
-            {"vault": {}, "snapshots": {"storages": {"swift": {"a": 1}}}},
-            "no storage that bao-backup supports",
-        ),
-        ({"addr": SERVER}, "it names no storage"),
+        ({**VAULT, "storage_type": "tape"}, "bucket", "expected one of local, aws-s3"),
+        ({**VAULT, "storage_type": "aws-s3"}, "bucket", "aws_s3_bucket: it is missing"),
+        ({**LOCAL, "path_prefix": "here"}, "path", "the path is not absolute"),
+        (agent_with(swift={"a": 1}), "bucket", "no storage that bao-backup supports"),
+        ({"vault": {"url": SERVER}}, "bucket", "no storage"),
+        ({"addr": SERVER}, "bucket", "names no storage"),
+        (agent_with(aws={"bucket": "env://BUCKET"}), "bucket", "came from env://BUCKET"),
+        (agent_with(aws={"bucket": "b", "endpoint": "env://URL"}), "endpoint", "came from env://URL"),
+        (agent_with(aws={"bucket": "b", "endpoint": "${URL}"}), "endpoint", "came from a template"),
+        (agent_with(aws={"bucket": "b", "endpoint": "https://a:PRIVATE@b"}), "endpoint", "without user name"),
+        (agent_with(s3={"bucket": "b"}), "endpoint", "endpoint: it is missing"),
+        (agent_with(azure={"container": "b", "cloudDomain": "example"}), "endpoint", "ACCOUNT.example"),
     ],
 )
-def test_a_wrong_configuration(content: dict[str, Any], expected: str) -> None:
-    """The error names the setting."""
-    with pytest.raises(ConfigurationError) as caught:
-        convert(content, "vault", (SERVER,))
-    assert expected in caught.value.message
+def test_an_unknown_place_is_never_guessed(content: dict[str, Any], field: str, expected: str) -> None:
+    """The conversion goes on, and the document is refused until the marked line is filled in."""
+    conversion = convert(content, "vault", (SERVER,))
+    path = f"spec.backup.target.{field}"
+    (mark,) = (each for each in conversion.marks if each.field == path)
+    assert expected in mark.message
+    assert (backup_of(conversion)["target"][field], conversion.incomplete) == (FILL_IN, True)
+    assert "PRIVATE" not in repr((conversion.documents, conversion.notes))
+    with pytest.raises(DocumentError, match=path):
+        parse_cluster(conversion.documents[0], strict=True)
 
 
-def test_vault_needs_an_address() -> None:
-    """Its configuration has none."""
-    with pytest.raises(ConfigurationError, match="names no server"):
-        convert({**VAULT, "storage_type": "local", "path_prefix": "/a"}, "vault")
+def test_wrong_values_are_named_and_delete_nothing() -> None:
+    """Vault's own default would keep one backup."""
+    conversion = converted({**LOCAL, "interval": "1y", "retain": "${KEEP}"}, SERVER)
+    assert "retention" not in backup_of(conversion)
+    assert {"interval", "retain"} <= {note.partition(":")[0] for note in conversion.notes}
+
+
+def test_what_the_agent_read_from_its_environment_is_named() -> None:
+    """Without these settings, its variables said where the backups went."""
+    told = "\n".join(converted(agent_with(aws={"bucket": "b"})).notes)
+    for variable in ("AWS_ENDPOINT_URL", "AWS_DEFAULT_REGION", "AWS_ACCESS_KEY_ID"):
+        assert variable in told
+
+
+SHELL, GIVEN = "https://shell.example:8200", "https://given.example:8200"
+
+
+@pytest.mark.parametrize(
+    ("content", "given", "shell", "expected", "note"),
+    [
+        (AGENT, (), (SHELL,), SERVER, None),
+        ({"addr": SERVER}, (), (SHELL,), SERVER, None),
+        (AGENT, (GIVEN,), (SHELL,), GIVEN, "--address replaces"),
+        ({**AGENT, "vault": {}}, (), (SHELL,), SHELL, "of this shell"),
+        ({**AGENT, "vault": {}}, (), (), "https://127.0.0.1:8200", "the tool's default"),
+        ({**AGENT, "vault": {"url": "${ADDR}"}}, (), (SHELL,), FILL_IN, "fill in"),
+        (LOCAL, (), (SHELL,), SHELL, "of this shell"),
+        (LOCAL, (), (), FILL_IN, "names no server"),
+    ],
+)
+def test_which_server_counts(content, given, shell, expected, note) -> None:
+    """The file wins over the shell. Any other source has a note."""
+    conversion = convert(content, "vault", given, shell)
+    assert conversion.documents[0]["spec"]["connection"]["addresses"] == [expected]
+    marks = [each.message for each in conversion.marks if each.field == "spec.connection.addresses"]
+    assert [note in each for each in marks] == ([True] if note else [])
+
+
+def test_an_unknown_format() -> None:
+    """The error names the known ones."""
+    with pytest.raises(ConfigurationError, match="expected a configuration of"):
+        convert({"kind": "Deployment"}, "vault")

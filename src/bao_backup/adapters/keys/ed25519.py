@@ -1,6 +1,6 @@
 """Ed25519 keys of the library `cryptography`: made, read from PEM, and used to sign and to verify.
 
-A key's id is the beginning of the SHA-256 of its 32 public bytes.
+A key's id is the beginning of the SHA-256 of its 32 public bytes. Only runs that use a key load the library.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import ExtraMissingError
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric import ed25519
@@ -59,7 +59,7 @@ class Ed25519PublicKey:
     @property
     def encoded(self) -> str:
         """The key as `publicKey` in `spec.backup.trustedKeys`."""
-        from cryptography.hazmat.primitives import serialization  # noqa: PLC0415 - an extra
+        from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
 
         der = self._key.public_bytes(
             serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
@@ -67,7 +67,7 @@ class Ed25519PublicKey:
         return b64encode(der).decode()
 
     def verify(self, data: bytes, signature: bytes) -> bool:
-        from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 - an extra
+        from cryptography.exceptions import InvalidSignature  # noqa: PLC0415
 
         try:
             self._key.verify(signature, data)
@@ -82,9 +82,8 @@ class Ed25519PublicKey:
 
 def generate_key() -> KeyPair:
     """A new private key, and its public one."""
-    _require()
-    from cryptography.hazmat.primitives import serialization  # noqa: PLC0415 - an extra
-    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - an extra
+    from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
+    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415
 
     key = ed25519.Ed25519PrivateKey.generate()
     private = key.private_bytes(
@@ -98,14 +97,13 @@ def generate_key() -> KeyPair:
 
 def read_signing_key(file: Path) -> Ed25519SigningKey:
     """The private key in a file. Raises ConfigurationError, which never contains a part of the key."""
-    _require()
-    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - an extra
-    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - an extra
-    from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415 - an extra
+    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415
+    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415
 
     doing = f"read the signing key {file}"
     try:
-        key = load_pem_private_key(file.read_bytes(), password=None)
+        key = load_pem_private_key(decode_text(file.read_bytes(), "replace").encode(), password=None)
     except OSError as error:
         raise ConfigurationError(doing, (error.strerror or "failed").lower()) from error
     except (ValueError, TypeError, UnsupportedAlgorithm):  # their text may quote the key
@@ -122,10 +120,9 @@ def read_public_key(
 
     `name` says in errors where the text stands. Raises ConfigurationError.
     """
-    _require()
-    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - an extra
-    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415 - an extra
-    from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415 - an extra
+    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415
+    from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415
+    from cryptography.hazmat.primitives.serialization import load_pem_public_key  # noqa: PLC0415
 
     doing = f"read the trusted key {name}"
     try:
@@ -140,11 +137,3 @@ def read_public_key(
 
 def _key_id(key: ed25519.Ed25519PublicKey) -> str:
     return sha256(key.public_bytes_raw()).hexdigest()[:_KEY_ID_DIGITS]
-
-
-def _require() -> None:
-    try:
-        import cryptography  # noqa: F401, PLC0415 - an extra
-    except ImportError:
-        why = "the library cryptography is not installed"
-        raise ExtraMissingError("use a signing key", why) from None

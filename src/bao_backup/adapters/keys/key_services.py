@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import importlib
 import logging
+import os
 import re
 from base64 import urlsafe_b64decode
 from collections.abc import Callable
 from types import ModuleType
+from typing import Any
 
 from bao_backup.core.barrier.seal_key import Unwrap
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -39,14 +41,20 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
     def unwrap(blob: SealBlob) -> bytes | None:
         doing = f"decrypt with the AWS KMS key {key_id}"
         arn = _ARN.match(key_id)
+        # boto3 reads only AWS_DEFAULT_REGION. AWS's other tools prefer this variable.
+        region = arn[1] if arn else os.environ.get("AWS_REGION", "").strip() or None
         try:
-            client = boto3.client("kms", region_name=arn[1] if arn else None, endpoint_url=endpoint or None)
+            client = boto3.client("kms", region_name=region, endpoint_url=endpoint or None)
             key: bytes = client.decrypt(KeyId=key_id, CiphertextBlob=blob.wrapped_key)["Plaintext"]
         except errors.ClientError as error:
             code = str(error.response.get("Error", {}).get("Code", ""))
             if code in _WRONG_KEY:
                 return None
             raise KeyServiceError(doing, f"it answers {code}") from None
+        except errors.NoRegionError:
+            raise KeyServiceError(
+                doing, "its region is unknown", hint="set AWS_REGION, or give its ARN"
+            ) from None
         except errors.BotoCoreError as error:
             raise KeyServiceError(doing, f"it cannot be asked ({type(error).__name__})") from None
         return key
@@ -67,13 +75,26 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
         try:
             client = kms.KeyManagementServiceClient(transport="rest", client_options=options)
             key: bytes = client.decrypt(request={"name": name, "ciphertext": blob.wrapped_key}).plaintext
-        except errors.BadRequest:
-            return None
+        except errors.BadRequest as error:
+            # The REST transport has one type for both statuses.
+            if _google_status(error.response) != "FAILED_PRECONDITION":
+                return None
+            why = "the key version is disabled, destroyed or unavailable (FAILED_PRECONDITION)"
+            hint = "find it with gcloud kms keys versions list, and enable or restore it"
+            raise KeyServiceError(doing, why, hint=hint) from None
         except (errors.GoogleAPIError, auth.GoogleAuthError, OSError) as error:
             raise KeyServiceError(doing, f"it does not decrypt ({type(error).__name__})") from None
         return key
 
     return unwrap
+
+
+def _google_status(response: Any) -> str:
+    """The status in an error of Google's API. Empty if there is none."""
+    try:
+        return str(response.json()["error"]["status"])
+    except (AttributeError, LookupError, TypeError, ValueError):
+        return ""
 
 
 def open_azure(key_id: str, endpoint: str) -> Unwrap:
@@ -127,7 +148,7 @@ def _load(module: str, extra: str) -> ModuleType:
     try:
         return importlib.import_module(module)
     except ImportError:
-        hint = f"install the extra, as pip install '/path/to/bao-backup[keys,{extra}]'"
+        hint = f"install the extra, as pip install '/path/to/bao-backup[{extra}]'"
         why = f"the library {module} is not installed"
         raise ExtraMissingError("open the backup's seal", why, hint=hint) from None
 

@@ -5,22 +5,26 @@ from __future__ import annotations
 import os
 import tomllib
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import click
 import yaml
 
-from bao_backup.adapters.documents import SCHEMA_COMMENT, read_documents
+from bao_backup.adapters.documents import SCHEMA_COMMENT, find_node, read_documents
 from bao_backup.adapters.new_file import check_new_file, new_file
 from bao_backup.adapters.system import read_secret_file
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.convert.conversion import Conversion, SecretValue
 from bao_backup.core.convert.formats import convert
 from bao_backup.core.convert.settings import DOING
-from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.decoding import decode_text
+from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
+from bao_backup.core.documents.connection import check_address
+from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.terminal.output import print_message, write_out
 
 EPILOG = """\b
@@ -29,6 +33,7 @@ Examples:
     > daily.json
   bao-backup convert daily.json --address https://vault-0.example:8200
   bao-backup convert /etc/vault.d/snapshots.yaml --name production
+  helm get values openbao -o yaml | bao-backup convert -
 Secrets go into files below `secrets`, which only you can read. On Kubernetes,
 create each Secret from its folder: kubectl create secret generic NAME
 --from-file secrets/NAME.
@@ -52,37 +57,64 @@ _HEAD = "# Made by `bao-backup convert` from {old}. `bao-backup check` tries eve
     "addresses",
     metavar="URL",
     multiple=True,
-    envvar=["BAO_ADDR", "VAULT_ADDR"],
-    help="A server. Repeatable. Default: those in the configuration, or BAO_ADDR.",
+    help="A server. Repeatable. Default: those in the configuration; if it has none, BAO_ADDR.",
 )
 def convert_command(*, configuration: Path, file: Path, name: str, addresses: tuple[str, ...]) -> None:
     """Turn the CONFIGURATION of another backup tool into documents.
 
-    CONFIGURATION is an automated snapshot of Vault Enterprise, or belongs to vault-raft-snapshot-agent or
-    vault_raft_snapshot_agent. Every setting that cannot be carried over is named.
+    CONFIGURATION is an automated snapshot of Vault Enterprise, the file of vault-raft-snapshot-agent or
+    vault_raft_snapshot_agent, or the Helm values of the former or of OpenBao's snapshotAgent. Whatever cannot
+    be carried over is named, and marked with CHECK in the documents.
     """
     check_new_file(file, overwrite=False)
-    conversion = convert(_read(configuration), name, addresses)
-    for document in conversion.documents:
-        parse_cluster(document, strict=True)
-    missing = _write_secrets(conversion, file.parent / "secrets", configuration.parent)
-    text = yaml.safe_dump_all(conversion.documents, sort_keys=False, width=100, allow_unicode=True)
+    for address in addresses:
+        check_address(address)
+    shell = (os.environ.get("BAO_ADDR") or os.environ.get("VAULT_ADDR") or "").split()
+    conversion = convert(_read(configuration), name, addresses, tuple(shell))
+    _write_secrets(conversion, file.parent / "secrets", configuration.parent)
+    text = _HEAD.format(old=one_line(configuration.name)) + _marked_documents(conversion)
     with new_file(file, overwrite=False) as (out, _):
-        out.write((_HEAD.format(old=configuration.name) + text).encode())
+        out.write(text.encode())
     file.chmod(0o644)
     write_out(str(file))
     for note in conversion.notes:
-        print_message(note)
-    for line in missing:
-        print_message(f"missing: {line}")
+        print_message(one_line(note))
+    if conversion.incomplete:
+        print_message(f"warning: {file} does not work yet: complete the lines below the comments CHECK")
+    for document in conversion.documents:
+        with suppress(DocumentError):  # its problems are among the notes
+            print_message(_destination_of(parse_cluster(document, strict=True)))
     print_message(f"next: bao-backup check --config {file}")
+
+
+def _destination_of(cluster: OpenBaoCluster) -> str:
+    assert cluster.spec.backup is not None  # noqa: S101 - every converted document has it
+    names = cluster.metadata
+    url = format_target_url(cluster.spec.backup.target)
+    return f"backups of {names.name} go to {url}, into the folder {names.namespace}/{names.name}"
+
+
+def _marked_documents(conversion: Conversion) -> str:
+    """The documents as YAML, with each note as a comment above the line that it concerns."""
+    texts = []
+    for number, document in enumerate(conversion.documents):
+        text = yaml.safe_dump(document, sort_keys=False, width=1000)
+        lines, root = text.splitlines(keepends=True), next(yaml.compose_all(text, yaml.SafeLoader))
+        comments = [""] * len(lines)
+        for mark in conversion.marks:
+            if mark.document in (None, number) and (mark.field or number == 0):
+                at = find_node(root, mark.field)[0] - 1
+                indent = " " * (len(lines[at]) - len(lines[at].lstrip()))
+                comments[at] += f"{indent}# CHECK: {one_line(mark.message)}\n"
+        texts += ["".join(comment + line for comment, line in zip(comments, lines, strict=True))]
+    return "---\n".join(texts)
 
 
 def _read(configuration: Path) -> Mapping[str, Any]:
     """The decoded configuration, in JSON, YAML or TOML. Raises ConfigurationError."""
     if configuration.suffix == ".toml":
         try:
-            return tomllib.loads(configuration.read_text(encoding="utf-8"))
+            return tomllib.loads(decode_text(configuration.read_bytes()))
         except OSError as error:
             raise ConfigurationError(f"read {configuration}", (error.strerror or "failed").lower()) from error
         except ValueError as error:
@@ -94,18 +126,19 @@ def _read(configuration: Path) -> Mapping[str, Any]:
     return documents[0].content
 
 
-def _write_secrets(conversion: Conversion, folder: Path, old: Path) -> list[str]:
-    """Write each secret into a file of its own. Returns a line for each that nobody knows."""
-    missing = []
+def _write_secrets(conversion: Conversion, folder: Path, old: Path) -> None:
+    """Write each secret into a file of its own. Adds a note for each that is missing or not from the file."""
     for secret, values in conversion.secrets.items():
         for key, value in values.items():
             file = folder / secret / key
             text, why = _find(value, old)
             if text:
                 _write_secret(file, text)
+                if value.variable or value.file:
+                    source = f"{value.variable} of this shell" if value.variable else old / value.file
+                    conversion.note(f"{file}: its value is from {source}")
             elif not file.exists():
-                missing.append(f"{file}: {why}")
-    return missing
+                conversion.note(f"missing: {file}: {why}")
 
 
 def _find(value: SecretValue, old: Path) -> tuple[str, str]:
@@ -115,10 +148,10 @@ def _find(value: SecretValue, old: Path) -> tuple[str, str]:
     if value.file:
         path = old / value.file
         try:
-            return read_secret_file(path, "secret").decode("utf-8", "replace"), f"{path} is empty"
+            return decode_text(read_secret_file(path, "secret"), "replace"), f"{path} is empty"
         except BaoBackupError as error:
             return "", f"write the content of {path} into it ({error.why})"
-    return value.text, "write the secret into it"
+    return value.text, f"write {value.source or 'the secret'} into it"
 
 
 def _write_secret(file: Path, text: str) -> None:

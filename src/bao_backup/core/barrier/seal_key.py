@@ -43,3 +43,16 @@ class EnvelopeSealKey:
             if text is not None:
                 return text
         return None
+
+
+class AnySealKey:
+    """The port `SealKey`, with several keys: a server that got a new key still knows the former one."""
+
+    def __init__(self, keys: Sequence[Callable[[Sequence[SealBlob]], bytes | None]]) -> None:
+        """`keys`: the method `decrypt` of each."""
+        self._keys = tuple(keys)
+
+    def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
+        """The plain text from the first key that decrypts one of the blobs."""
+        texts = (decrypt(blobs) for decrypt in self._keys)
+        return next((text for text in texts if text is not None), None)

@@ -7,8 +7,7 @@ polynomials were evaluated. The secret is their value at 0. The field is that of
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import reduce
-from operator import xor
+from functools import cache
 
 _POLYNOMIAL = 0x11B
 #: x is one byte, and never 0.
@@ -25,9 +24,10 @@ def combine(shares: Sequence[bytes]) -> bytes:
         raise ValueError("the shares differ in length")
     if 0 in places or len(set(places)) != len(places):
         raise ValueError("the same share is there twice")
-    weights = [_weight(place, places) for place in places]
-    rows = zip(*(share[:-1] for share in shares), strict=True)
-    return bytes(reduce(xor, map(_multiply, row, weights)) for row in rows)
+    secret = 0
+    for share in shares:
+        secret ^= int.from_bytes(share[:-1].translate(_products(_weight(share[-1], places))))
+    return secret.to_bytes(len(shares[0]) - 1)
 
 
 def split(secret: bytes, shares: int, threshold: int, random: bytes) -> list[bytes]:
@@ -54,7 +54,7 @@ def _weight(place: int, places: Sequence[int]) -> int:
     weight = 1
     for other in places:
         if other != place:
-            weight = _multiply(weight, _multiply(other, _invert(other ^ place)))
+            weight = _products(weight)[_products(other)[_invert(other ^ place)]]
     return weight
 
 
@@ -77,9 +77,11 @@ def _multiply(a: int, b: int) -> int:
     return product
 
 
+@cache
+def _products(a: int) -> bytes:
+    """The product of `a` with every byte. A search among many shares combines thousands of times."""
+    return bytes(_multiply(a, b) for b in range(256))
+
+
 def _invert(a: int) -> int:
-    """1/a, computed as a^254: the field has 255 elements besides 0."""
-    power = 1
-    for _ in range(254):
-        power = _multiply(power, a)
-    return power
+    return _products(a).index(1)

@@ -2,41 +2,92 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
+from bao_backup.core.convert.agent_chart import convert_agent_chart
 from bao_backup.core.convert.conversion import Conversion
-from bao_backup.core.convert.older_agent import convert_older_agent
+from bao_backup.core.convert.older_agent import STORAGES, convert_older_agent
+from bao_backup.core.convert.openbao_chart import convert_openbao_chart
 from bao_backup.core.convert.settings import DOING, Settings
 from bao_backup.core.convert.snapshot_agent import convert_snapshot_agent
 from bao_backup.core.convert.vault_enterprise import convert_vault_enterprise
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.schema.checks import check_object_name
+from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+
+Converter = Callable[[Conversion, Settings, str], None]
 
 #: A setting that only this format has -> its conversion.
-_FORMATS = {
+_FORMATS: dict[str, Converter] = {
     "storage_type": convert_vault_enterprise,
     "snapshots": convert_snapshot_agent,
-    "addr": convert_older_agent,
+    **dict.fromkeys(("addr", *STORAGES), convert_older_agent),
 }
 EXPECTED = (
     "expected a configuration of Vault's automated snapshots (it has storage_type), of"
-    " vault-raft-snapshot-agent (snapshots), or of vault_raft_snapshot_agent (addr)"
+    " vault-raft-snapshot-agent (snapshots) or vault_raft_snapshot_agent (addr), or Helm values"
+    " (snapshotAgent, or config.snapshots)"
 )
+#: Argo CD has values as deep as spec.source.helm.valuesObject.CHART.
+_DEEPEST = 5
 
 
-def convert(content: Mapping[str, Any], name: str, addresses: tuple[str, ...] = ()) -> Conversion:
-    """Convert a decoded configuration.
+def convert(
+    content: Mapping[str, Any], name: str, addresses: tuple[str, ...] = (), shell: tuple[str, ...] = ()
+) -> Conversion:
+    """Convert a decoded configuration. Whatever is missing or wrong in it becomes a note.
 
     Args:
-        content: the configuration, or the whole answer of Vault's API, which has it in `data`.
+        content: the configuration, Helm values, or the whole answer of Vault's API, which has it in `data`.
         name: the cluster's name in the documents.
         addresses: URLs of the servers, in place of those in the configuration.
+        shell: the URLs in BAO_ADDR or VAULT_ADDR, for a configuration that names no server.
 
-    Raises ConfigurationError for an unknown format, and for settings that are wrong or missing.
+    Raises ConfigurationError for an unknown format, and for an invalid name.
     """
+    check_object_name(name)
+    converter, settings = _recognise(content)
+    conversion = Conversion(addresses=addresses, shell=shell)
+    converter(conversion, settings, name)
+    for number, document in enumerate(conversion.documents):
+        try:
+            parse_cluster(document, strict=True)
+        except DocumentError as error:
+            conversion.mark_invalid(number, error.problems)
+    return conversion
+
+
+def _recognise(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
     data = content.get("data")
     settings = Settings(data if isinstance(data, Mapping) and "storage_type" in data else content)
-    for sign, converted in _FORMATS.items():
+    for sign, converter in _FORMATS.items():
         if sign in settings:
-            return converted(settings, name, addresses)
+            return converter, settings
+    charts = _find_charts(content, "", _DEEPEST)
+    if len(charts) > 1:
+        why = f"it has the values of {len(charts)} charts"
+        raise ConfigurationError(DOING, why, hint="put the values of one into a file of their own")
+    if charts:
+        return charts[0]
+    if _has(content.get("vault"), "auth", "nodes", "url"):
+        return convert_snapshot_agent, settings  # the rest was in its environment
     raise ConfigurationError(DOING, EXPECTED, hint="name the file with one of them")
+
+
+def _find_charts(content: Mapping[str, Any], path: str, depth: int) -> list[tuple[Converter, Settings]]:
+    """The values of known charts, also below a parent chart's, or in a document of Flux or Argo CD."""
+    if _has(content, "snapshotAgent"):
+        return [(convert_openbao_chart, Settings(content, path))]
+    if _has(content.get("config"), "snapshots", "vault"):
+        return [(convert_agent_chart, Settings(content, path))]
+    return [
+        chart
+        for name, inner in content.items()
+        if depth and isinstance(inner, Mapping)
+        for chart in _find_charts(inner, f"{path}.{name}" if path else str(name), depth - 1)
+    ]
+
+
+def _has(content: object, *names: str) -> bool:
+    return isinstance(content, Mapping) and any(content.get(name) for name in names)

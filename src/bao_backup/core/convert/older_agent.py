@@ -12,11 +12,11 @@ from bao_backup.core.convert.conversion import (
     NO_TIMEOUT,
     VERIFIED,
     Conversion,
+    every,
     secret_value,
 )
-from bao_backup.core.convert.settings import DOING, Settings
-from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.convert.settings import Settings
+from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target, unknown_target
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 
@@ -42,30 +42,29 @@ _BUCKETS = {
     ),
     "google_storage": TargetNames(Provider.GCS, {"bucket": "bucket"}),
 }
-_STORAGES = {**{kind: names.texts["bucket"] for kind, names in _BUCKETS.items()}, "local_storage": "path"}
+STORAGES = {**{kind: names.texts["bucket"] for kind, names in _BUCKETS.items()}, "local_storage": "path"}
 
 
-def convert_older_agent(settings: Settings, name: str, addresses: tuple[str, ...]) -> Conversion:
+def convert_older_agent(conversion: Conversion, settings: Settings, name: str) -> None:
     """Convert the configuration: one document for each storage."""
-    conversion = Conversion()
-    server = settings.text("addr", _ADDRESS)
-    if server.startswith("https:"):
-        conversion.note(f"addr: the agent did not verify its certificate; {VERIFIED}")
+    servers = conversion.servers(settings.texts("addr"), _ADDRESS)
+    if servers[0].startswith("https:"):
+        conversion.note(f"addr: the agent did not verify its certificate; {VERIFIED}", "spec.connection")
     login = _login(conversion, settings, f"{name}-login")
-    sections = {kind: settings.section(kind) for kind in _STORAGES}
-    found = [kind for kind, needed in _STORAGES.items() if needed in sections[kind]]
-    if not found:
-        raise ConfigurationError(DOING, "it names no storage", hint=f"add one of {', '.join(_STORAGES)}")
+    sections = {kind: settings.section(kind) for kind in STORAGES}
+    found = [kind for kind, needed in STORAGES.items() if needed in sections[kind]]
     seconds, retain = settings.seconds("frequency", _HOUR), settings.count("retain", 0)
     conversion.drop(settings, "snapshot_timeout", why=NO_TIMEOUT)
-    for kind in found:
-        own = name if len(found) == 1 else f"{name}-{kind.partition('_')[0]}"
-        target = _target(conversion, kind, sections[kind], f"{own}-store")
-        conversion.add(own, addresses or (server,), login, target, seconds=seconds, retain=retain)
+    for kind in found or [""]:
+        own = name if len(found) <= 1 else f"{name}-{kind.partition('_')[0]}"
+        if kind:
+            target = _target(conversion, kind, sections[kind], f"{own}-store")
+        else:
+            target = unknown_target(conversion, "the configuration names no storage")
+        conversion.add(own, servers, login, target, schedule=every(seconds), retention={"maxCount": retain})
     if len(found) > 1:
         conversion.note(f"{', '.join(found)}: {len(found)} documents, since each has one target")
     conversion.drop_unread(settings)
-    return conversion
 
 
 def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
@@ -86,7 +85,7 @@ def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str,
 
 def _target(conversion: Conversion, kind: str, settings: Settings, secret: str) -> dict[str, Any]:
     if kind not in _BUCKETS:
-        return folder_target(settings, "path")
+        return folder_target(conversion, settings, "path")
     if kind == "aws_storage":
         conversion.drop(settings, "s3_static_snapshot_name", why=NAMES)
     return bucket_target(conversion, settings, _BUCKETS[kind], secret)

@@ -1,11 +1,12 @@
-"""One section of another tool's configuration. It remembers which settings were read."""
+"""One section of another tool's configuration. It remembers which settings were read, or wrong."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.duration import parse_go_duration
+from bao_backup.core.schedule.duration import parse_duration
 
 DOING = "convert the configuration"
 
@@ -13,20 +14,28 @@ DOING = "convert the configuration"
 class Settings:
     """A section. The case of names does not count, as in the libraries of these tools.
 
+    A wrong value counts as absent, and `wrong` names it.
+
     Args:
         content: the decoded section.
         path: its place in the configuration, such as "snapshots.storages.aws".
     """
 
     def __init__(self, content: Mapping[str, object], path: str = "") -> None:
+        self.content = content
         self._content = {str(name).lower(): (str(name), value) for name, value in content.items()}
         self._path = path
         self._read: set[str] = set()
         self._sections: list[Settings] = []
+        self._wrong: list[str] = []
 
     def __contains__(self, name: str) -> bool:
         """Whether the setting is there, and not empty."""
         return self._content.get(name.lower(), ("", None))[1] not in (None, "", {}, [])
+
+    def mentions(self, name: str) -> bool:
+        """Whether the setting is there, even if it is empty."""
+        return name.lower() in self._content
 
     def place(self, name: str) -> str:
         """The path of a setting, for people."""
@@ -36,11 +45,19 @@ class Settings:
     def section(self, name: str) -> Settings:
         """A section below this one. It is empty if it is missing."""
         value = self._take(name)
-        if value is not None and not isinstance(value, Mapping):
-            raise self._wrong(name, "expected a section with settings")
-        below = Settings(value or {}, self.place(name))
+        if value and not isinstance(value, Mapping):
+            self._refuse(name, "expected a section with settings")
+        below = Settings(value if isinstance(value, Mapping) else {}, self.place(name))
         self._sections.append(below)
         return below
+
+    def sections(self, name: str) -> list[Settings]:
+        """A list of sections."""
+        value = self._take(name) or []
+        if not isinstance(value, list) or not all(isinstance(each, Mapping) for each in value):
+            self._refuse(name, "expected a list of sections")
+            return []
+        return [Settings(each, f"{self.place(name)}[{number}]") for number, each in enumerate(value)]
 
     def text(self, name: str, default: str = "") -> str:
         """A text, or a number as a text."""
@@ -48,31 +65,36 @@ class Settings:
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, str | int | float):
-            raise self._wrong(name, "expected a text")
+            self._refuse(name, "expected a text")
+            return default
         return str(value).strip() or default
 
     def texts(self, name: str) -> tuple[str, ...]:
-        """A list of texts, or one text."""
-        value = self._take(name)
+        """A list of texts, or one text with commas."""
+        value = self._take(name) or []
+        value = value.split(",") if isinstance(value, str) else value
         if isinstance(value, list) and all(isinstance(each, str) for each in value):
-            return tuple(value)
-        if value is None or isinstance(value, str):
-            return (value,) if value else ()
-        raise self._wrong(name, "expected a list of texts")
+            return tuple(each.strip() for each in value)
+        self._refuse(name, "expected a list of texts")
+        return ()
 
-    def flag(self, name: str) -> bool:
+    def flag(self, name: str, *, default: bool = False) -> bool:
         """True or false, also written as a text."""
-        value = str(self._take(name) or "false").lower()
-        if value not in ("true", "false"):
-            raise self._wrong(name, "expected true or false")
-        return value == "true"
+        value = str(self._take(name)).lower()
+        if value in ("true", "false"):
+            return value == "true"
+        if name in self:
+            self._refuse(name, "expected true or false")
+        return default
 
     def count(self, name: str, default: int) -> int:
-        """A whole number, also written as a text."""
+        """A whole number, also written as a text. 0 for a wrong one, so that a retention deletes nothing."""
         text = self.text(name)
-        if text and not text.isdecimal():
-            raise self._wrong(name, "expected a whole number")
-        return int(text) if text else default
+        if re.fullmatch(r"[0-9]{1,18}", text):
+            return int(text)
+        if text:
+            self._refuse(name, "expected a whole number")
+        return 0 if name in self else default
 
     def seconds(self, name: str, default: int) -> int:
         """A duration: a number of seconds, or a Go duration."""
@@ -80,12 +102,13 @@ class Settings:
         if not text:
             return default
         try:
-            seconds = float(text) if text.isdecimal() else parse_go_duration(text).total_seconds()
+            seconds = int(parse_duration(f"{text}s" if text.isdecimal() else text).total_seconds())
         except ConfigurationError as error:
-            raise self._wrong(name, error.why) from error
+            self._refuse(name, error.why)
+            return default
         if seconds < 1:
-            raise self._wrong(name, "expected at least a second")
-        return int(seconds)
+            self._refuse(name, "expected at least a second")
+        return seconds if seconds >= 1 else default
 
     def ignore(self, name: str) -> bool:
         """Whether the setting is there. It counts as read: the caller says why it is left out."""
@@ -98,10 +121,16 @@ class Settings:
         for below in self._sections:
             yield from below.unread()
 
+    def wrong(self) -> Iterator[str]:
+        """A message for each wrong setting that was read."""
+        yield from self._wrong
+        for below in self._sections:
+            yield from below.wrong()
+
     def _take(self, name: str) -> object:
         self._read.add(name.lower())
         return self._content.get(name.lower(), ("", None))[1]
 
-    def _wrong(self, name: str, why: str) -> ConfigurationError:
-        """The error never repeats the value: it may be a secret."""
-        return ConfigurationError(f"{DOING}: read {self.place(name)}", why, hint="correct it, and try again")
+    def _refuse(self, name: str, why: str) -> None:
+        """The message never repeats the value: it may be a secret."""
+        self._wrong.append(f"{self.place(name)}: not carried over: {why}")

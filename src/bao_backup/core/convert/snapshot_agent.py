@@ -9,16 +9,24 @@ from collections.abc import Callable
 from typing import Any
 
 from bao_backup.core.convert.conversion import (
+    AUTH,
     NAMES,
     NO_TIMEOUT,
+    TARGET,
     VERIFIED,
     Conversion,
     SecretValue,
+    every,
     secret_value,
 )
-from bao_backup.core.convert.settings import DOING, Settings
-from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.convert.settings import Settings
+from bao_backup.core.convert.targets import (
+    TargetNames,
+    bucket_target,
+    folder_target,
+    required,
+    unknown_target,
+)
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
 from bao_backup.core.storage.providers import Provider
 
@@ -50,53 +58,80 @@ _AZURE = TargetNames(
 _GOOGLE = TargetNames(Provider.GCS, {"bucket": "bucket"})
 #: The domain of accounts that need no endpoint.
 _AZURE_DOMAIN = "blob.core.windows.net"
+#: Storage -> setting -> the variable that the agent reads where the setting is missing.
+VARIABLES = {
+    "aws": {
+        "endpoint": "AWS_ENDPOINT_URL",
+        "region": "AWS_DEFAULT_REGION",
+        "accessKeyId": "AWS_ACCESS_KEY_ID",
+        "accessKey": "AWS_SECRET_ACCESS_KEY",
+        "sessionToken": "AWS_SESSION_TOKEN",
+    },
+    "azure": {"accountName": "AZURE_STORAGE_ACCOUNT", "accountKey": "AZURE_STORAGE_KEY"},
+    "s3": {
+        "accessKeyId": "S3_ACCESS_KEY_ID",
+        "accessKey": "S3_SECRET_ACCESS_KEY",
+        "sessionToken": "S3_SESSION_TOKEN",
+    },
+}
+#: Of these settings, those that say where backups go -> their field.
+_FIELDS = {"endpoint": "endpoint", "region": "region", "accountName": "azure.storageAccount"}
 
 
-def convert_snapshot_agent(settings: Settings, name: str, addresses: tuple[str, ...]) -> Conversion:
+def convert_snapshot_agent(
+    conversion: Conversion, settings: Settings, name: str, namespace: str = ""
+) -> None:
     """Convert the configuration: one document for each storage."""
-    conversion = Conversion()
     vault, snapshots = settings.section("vault"), settings.section("snapshots")
     servers = _addresses(conversion, vault)
     login = _login(conversion, vault.section("auth"), f"{name}-login")
     storages = snapshots.section("storages")
     found = [each for each in _TARGETS if each in storages]
-    if "swift" in storages:
-        storages.ignore("swift")
-        conversion.note(f"{storages.place('swift')}: not carried over: OpenStack Swift is not supported")
-    if not found:
-        why = "it names no storage that bao-backup supports"
-        raise ConfigurationError(DOING, why, hint=f"add one of {', '.join(_TARGETS)}, and try again")
+    conversion.drop(storages, "swift", why="OpenStack Swift is not supported")
     conversion.drop(snapshots, "namePrefix", "nameSuffix", "timestampFormat", why=NAMES)
     conversion.drop(snapshots, "timeout", why=NO_TIMEOUT)
     seconds, retain = snapshots.seconds("frequency", _HOUR), snapshots.count("retain", 0)
-    for kind in found:
+    for kind in found or [""]:
         storage = storages.section(kind)
-        own = name if len(found) == 1 else f"{name}-{kind}"
-        target = _TARGETS[kind](conversion, storage, f"{own}-store")
+        own = name if len(found) <= 1 else f"{name}-{kind}"
+        if kind:
+            target = _TARGETS[kind](conversion, storage, f"{own}-store")
+        else:
+            target = unknown_target(conversion, "the configuration names no storage that bao-backup supports")
+        _note_variables(conversion, storage, kind)
         conversion.drop(storage, "namePrefix", "nameSuffix", "timestampFormat", why=NAMES)
         conversion.drop(storage, "timeout", why=NO_TIMEOUT)
         conversion.add(
             own,
-            addresses or servers,
+            servers,
             login,
             target,
-            seconds=storage.seconds("frequency", seconds),
-            retain=storage.count("retain", retain),
+            schedule=every(storage.seconds("frequency", seconds)),
+            retention={"maxCount": storage.count("retain", retain)},
+            namespace=namespace,
         )
     if len(found) > 1:
         conversion.note(f"snapshots.storages: {len(found)} documents, since each has one target")
     conversion.drop_unread(settings)
-    return conversion
+
+
+def _note_variables(conversion: Conversion, storage: Settings, kind: str) -> None:
+    """Name the variables that may have said where backups go."""
+    for setting, variable in VARIABLES.get(kind, {}).items():
+        if setting in _FIELDS and setting not in storage:
+            field = f"{TARGET}.{_FIELDS[setting]}"
+            why = f"it is not set, so the agent read {variable}; if that was set, add {field}"
+            conversion.note(f"{storage.place(setting)}: {why}", field)
 
 
 def _addresses(conversion: Conversion, vault: Settings) -> tuple[str, ...]:
     nodes = vault.section("nodes")
     nodes.ignore("autoDetectLeader")  # every run finds the leader
-    url, urls = vault.text("url"), nodes.texts("urls")
+    url, urls = vault.texts("url"), nodes.texts("urls")
     if vault.flag("insecure"):
-        conversion.note(f"{vault.place('insecure')}: not carried over: {VERIFIED}")
+        conversion.note(f"{vault.place('insecure')}: not carried over: {VERIFIED}", "spec.connection")
     conversion.drop(vault, "timeout", why=NO_TIMEOUT)
-    return urls or (url or _ADDRESS,)
+    return conversion.servers(urls or url, _ADDRESS)
 
 
 def _login(conversion: Conversion, auth: Settings, secret: str) -> dict[str, Any]:
@@ -104,9 +139,12 @@ def _login(conversion: Conversion, auth: Settings, secret: str) -> dict[str, Any
     given = [method for method in _METHODS if method in auth]
     for other in given[1:]:
         auth.ignore(other)
-        conversion.note(f"{auth.place(other)}: not carried over: the agent uses only {given[0]}")
+        conversion.note(f"{auth.place(other)}: not carried over: the agent uses only {given[0]}", AUTH)
     if not given:
-        conversion.note(f"vault.auth: there is no login; store a token in the Secret {secret}")
+        conversion.note(
+            f"vault.auth: there is no login; store a token in the Secret {secret}",
+            "spec.backup.tokenSecretRef",
+        )
         return {"tokenSecretRef": conversion.secret(secret, {"token": SecretValue()})}
     method = AuthMethod(given[0])
     if method is AuthMethod.TOKEN:
@@ -129,7 +167,7 @@ def _by_secret(conversion: Conversion, own: Settings, method: AuthMethod, secret
 
 
 def _by_pod(conversion: Conversion, own: Settings) -> dict[str, Any]:
-    fields: dict[str, Any] = {"role": own.text("role")}
+    fields: dict[str, Any] = {"role": required(conversion, own, "role", f"{AUTH}.role")}
     token = own.text("jwtToken", _POD_TOKEN)
     file = secret_value(token).file
     if token != _POD_TOKEN and file.startswith("/"):
@@ -137,13 +175,14 @@ def _by_pod(conversion: Conversion, own: Settings) -> dict[str, Any]:
     elif token != _POD_TOKEN:
         place = own.place("jwtToken")
         conversion.note(
-            f"{place}: not carried over: write the path of a file with the token into spec.backup.auth.file"
+            f"{place}: not carried over: write the path of a file with the token into spec.backup.auth.file",
+            AUTH,
         )
     return _auth(own, AuthMethod.KUBERNETES, fields)
 
 
 def _by_cloud(conversion: Conversion, own: Settings, method: AuthMethod) -> dict[str, Any]:
-    fields = {"role": own.text("role")}
+    fields = {"role": conversion.plain(own, "role", f"{AUTH}.role", needed=True)}
     match method:
         case AuthMethod.AWS:
             fields["audience"] = own.text("iamServerIdHeader")
@@ -169,11 +208,15 @@ def _aws(conversion: Conversion, settings: Settings, secret: str) -> dict[str, A
 
 def _other_s3(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
     target = bucket_target(conversion, settings, _OTHER_S3, secret)
+    if "endpoint" not in target:
+        target["endpoint"] = required(conversion, settings, "endpoint", f"{TARGET}.endpoint")
     target["usePathStyle"] = True  # the agent's library does so with all endpoints but Amazon's
     if settings.flag("skipSSLVerify"):
         target["insecureSkipVerify"] = True
         place = settings.place("skipSSLVerify")
-        conversion.note(f"{place}: carried over; better add the store's CA to the Secret {secret} as caCert")
+        conversion.note(
+            f"{place}: carried over; better add the store's CA to the Secret {secret} as caCert", TARGET
+        )
     if "credentialsSecretRef" not in target:
         variables = {
             "accessKeyId": SecretValue(variable="S3_ACCESS_KEY_ID"),
@@ -186,8 +229,11 @@ def _other_s3(conversion: Conversion, settings: Settings, secret: str) -> dict[s
 def _azure(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
     target = bucket_target(conversion, settings, _AZURE, secret)
     account, domain = target.get("azure", {}).get("storageAccount"), settings.text("cloudDomain")
-    if account and domain not in ("", _AZURE_DOMAIN):
-        target["endpoint"] = f"https://{account}.{domain}"
+    if domain not in ("", _AZURE_DOMAIN):
+        why = f"{settings.place('cloudDomain')}: the URL is https://ACCOUNT.{domain}"
+        target["endpoint"] = (
+            f"https://{account}.{domain}" if account else conversion.fill_in(why, f"{TARGET}.endpoint")
+        )
     return target
 
 
@@ -195,8 +241,8 @@ def _gcp(conversion: Conversion, settings: Settings, secret: str) -> dict[str, A
     return bucket_target(conversion, settings, _GOOGLE, secret)
 
 
-def _local(_: Conversion, settings: Settings, __: str) -> dict[str, Any]:
-    return folder_target(settings, "path")
+def _local(conversion: Conversion, settings: Settings, _: str) -> dict[str, Any]:
+    return folder_target(conversion, settings, "path")
 
 
 _TARGETS: dict[str, Callable[[Conversion, Settings, str], dict[str, Any]]] = {

@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from bao_backup.core.convert.conversion import Conversion, SecretValue, secret_value
-from bao_backup.core.convert.settings import DOING, Settings
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.convert.conversion import FILL_IN, TARGET, Conversion, SecretValue, secret_value
+from bao_backup.core.convert.settings import Settings
 from bao_backup.core.storage.providers import Provider
 
 
@@ -31,11 +30,12 @@ def bucket_target(
     """A bucket or container, and the Secret `secret` with its credentials."""
     target: dict[str, Any] = {
         "provider": names.provider.value,
-        "bucket": required(settings, names.texts["bucket"]),
+        "bucket": required(conversion, settings, names.texts["bucket"], f"{TARGET}.bucket"),
     }
     no_tls = bool(names.no_tls) and settings.flag(names.no_tls)
     for field, name in names.texts.items():
-        text = conversion.plain(settings, name, f"spec.backup.target.{field}")
+        # Without its endpoint, a document would send the backups to the provider's public service.
+        text = conversion.plain(settings, name, f"{TARGET}.{field}", needed=field in ("bucket", "endpoint"))
         if field == "endpoint" and text:
             text = with_scheme(text, no_tls=no_tls)
         if field == "pathPrefix":
@@ -53,27 +53,31 @@ def _set(target: dict[str, Any], field: str, value: object) -> None:
     (target.setdefault(part, {}) if part else target)[own] = value
 
 
-def folder_target(settings: Settings, path: str) -> dict[str, Any]:
+def folder_target(conversion: Conversion, settings: Settings, path: str) -> dict[str, Any]:
     """A folder. Its path must be absolute."""
-    folder = required(settings, path)
-    if not folder.startswith("/"):
-        why, hint = "the path is not absolute", "write the absolute path there, and try again"
-        raise ConfigurationError(f"{DOING}: read {settings.place(path)}", why, hint=hint)
+    folder = required(conversion, settings, path, f"{TARGET}.path")
+    if folder != FILL_IN and not folder.startswith("/"):
+        why = (
+            f"{settings.place(path)}: the path is not absolute: {folder} was below the tool's working folder"
+        )
+        folder = conversion.fill_in(why, f"{TARGET}.path")
     return {"provider": Provider.FILE.value, "path": folder.rstrip("/") or "/"}
 
 
-def required(settings: Settings, name: str) -> str:
-    """A setting that must be there. Raises ConfigurationError."""
-    text = settings.text(name)
-    if not text:
-        why = "it is missing"
-        raise ConfigurationError(f"{DOING}: read {settings.place(name)}", why, hint="add it, and try again")
-    return text
+def unknown_target(conversion: Conversion, why: str) -> dict[str, Any]:
+    """A target that a person must choose."""
+    return {"provider": Provider.S3.value, "bucket": conversion.fill_in(why, f"{TARGET}.bucket")}
+
+
+def required(conversion: Conversion, settings: Settings, name: str, field: str) -> str:
+    """A setting that a field needs. FILL_IN, with a note, if it is not known."""
+    text = conversion.plain(settings, name, field, needed=True)
+    return text or conversion.fill_in(f"{settings.place(name)}: it is missing", field)
 
 
 def with_scheme(endpoint: str, *, no_tls: bool = False) -> str:
     """The endpoint as a URL. Without a scheme, it is HTTPS unless TLS is switched off."""
-    if "://" in endpoint:
+    if "://" in endpoint or endpoint == FILL_IN:
         return endpoint
     return f"{'http' if no_tls else 'https'}://{endpoint}"
 

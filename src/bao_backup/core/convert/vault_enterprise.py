@@ -8,10 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from bao_backup.core.convert.conversion import NAMES, Conversion, SecretValue
-from bao_backup.core.convert.settings import DOING, Settings
-from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.convert.conversion import NAMES, TARGET, Conversion, SecretValue, every
+from bao_backup.core.convert.settings import Settings
+from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target, unknown_target
 from bao_backup.core.storage.providers import Provider
 
 _DAY = 24 * 3600
@@ -52,42 +51,37 @@ _GOOGLE = TargetNames(
 )
 
 
-def convert_vault_enterprise(settings: Settings, name: str, addresses: tuple[str, ...]) -> Conversion:
+def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: str) -> None:
     """Convert one named configuration. It has no server and no login: Vault itself made the snapshots."""
-    if not addresses:
-        why = "a configuration of Vault names no server"
-        raise ConfigurationError(DOING, why, hint="give --address URL, or set BAO_ADDR")
-    conversion = Conversion()
-    kind = settings.text("storage_type")
-    build = _TARGETS.get(kind)
+    build = _TARGETS.get(settings.text("storage_type"))
     if build is None:
-        why = f"expected one of {', '.join(_TARGETS)}"
-        raise ConfigurationError(f"{DOING}: read storage_type", why, hint="correct it, and try again")
-    target = build(conversion, settings, f"{name}-store")
+        target = unknown_target(conversion, f"storage_type: expected one of {', '.join(_TARGETS)}")
+    else:
+        target = build(conversion, settings, f"{name}-store")
     login = f"{name}-token"
     conversion.note(
         f"spec.backup.tokenSecretRef: Vault needed no login; create a token with the policy of"
-        f" `bao-backup policy server`, and store it in the Secret {login}"
+        f" `bao-backup policy server`, and store it in the Secret {login}",
+        "spec.backup.tokenSecretRef",
     )
     conversion.drop(settings, "file_prefix", why=NAMES)
     conversion.drop(settings, "autoload_enabled", why="`bao-backup secrets` reads single secrets of a backup")
     conversion.add(
         name,
-        addresses,
+        conversion.servers(()),
         {"tokenSecretRef": conversion.secret(login, {"token": SecretValue()})},
         target,
-        seconds=settings.seconds("interval", _DAY),
-        retain=settings.count("retain", 1),
+        schedule=every(settings.seconds("interval", _DAY)),
+        retention={"maxCount": settings.count("retain", 1)},
     )
     settings.ignore("name")
     conversion.drop_unread(settings)
-    return conversion
 
 
 def _local(conversion: Conversion, settings: Settings, _: str) -> dict[str, Any]:
     why = "there is no limit on the space; spec.backup.retention limits the number of backups"
     conversion.drop(settings, "local_max_space", why=why)
-    return folder_target(settings, "path_prefix")
+    return folder_target(conversion, settings, "path_prefix")
 
 
 def _s3(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
@@ -104,10 +98,13 @@ def _gcs(conversion: Conversion, settings: Settings, secret: str) -> dict[str, A
 
 def _azure(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
     target = bucket_target(conversion, settings, _AZURE, secret)
-    if settings.text("azure_blob_environment") not in ("", "AzurePublicCloud"):
-        place = settings.place("azure_blob_environment")
-        conversion.note(f"{place}: write the URL of the account into spec.backup.target.endpoint")
-    why = "runs take the identity of their machine or pod, or AZURE_CLIENT_ID (docs/azure.md)"
+    if (
+        settings.text("azure_blob_environment").lower() not in ("", "azurepubliccloud")
+        and "endpoint" not in target
+    ):
+        why = f"{settings.place('azure_blob_environment')}: the account is not in the public cloud"
+        target["endpoint"] = conversion.fill_in(why, f"{TARGET}.endpoint")
+    why = "runs take the identity of their machine or pod, or AZURE_CLIENT_ID (docs/how-to/azure.md)"
     if settings.text("azure_auth_mode") not in ("", "shared"):
         conversion.drop(settings, "azure_auth_mode", why=why)
     conversion.drop(settings, "azure_client_id", why=why)

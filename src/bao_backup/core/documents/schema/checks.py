@@ -14,7 +14,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.duration import EXPECTED_DURATION, parse_go_duration
+from bao_backup.core.schedule.duration import EXPECTED_DURATION, parse_duration
 
 
 class TextRule(NamedTuple):
@@ -79,7 +79,7 @@ def _parse_schedule(text: str) -> object:
 
 
 def _check_positive(text: str) -> None:
-    if parse_go_duration(text) <= timedelta():
+    if parse_duration(text) <= timedelta():
         raise ConfigurationError(f"read {text[:100]!r}", "expected a duration of more than 0")
 
 
@@ -136,10 +136,10 @@ check_schedule = TextRule(
     max_length=256,
     check=_parse_schedule,
 )
-#: A Go duration of more than 0.
+#: A duration of more than 0.
 check_age = TextRule(
     expected=EXPECTED_DURATION,
-    pattern=rf"\+?(?:{_AMOUNT})+",
+    pattern=rf"(?:\+?{_AMOUNT}|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:{_AMOUNT})*",
     excluded=r"^[^1-9]*$",
     max_length=100,
     check=_check_positive,

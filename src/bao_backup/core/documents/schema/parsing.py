@@ -10,18 +10,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 from msgspec import NODEFAULT, inspect
 
+from bao_backup.core.decoding import name_look_alike
 from bao_backup.core.documents.schema.checks import TextRule
 from bao_backup.core.documents.schema.part import DocumentPart
-from bao_backup.core.documents.schema.scalars import Leaf, in_words, leaf_of
+from bao_backup.core.documents.schema.scalars import Leaf, any_text, in_words, leaf_of
+from bao_backup.core.documents.schema.spellings import bytes_of
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 P = TypeVar("P", bound=DocumentPart)
+
+#: Fields of the structs that authors do not write.
+_NOT_READ = ("status", "warnings", "ignored")
+_OWN_NAMESPACE = "expected the document's own namespace: runs read no Secret of another, so copy it there"
 
 #: Reads a value. Reports a problem with it, and then treats the value as absent.
 Read = Callable[["DocumentReader", object, str], object]
@@ -30,8 +36,9 @@ Read = Callable[["DocumentReader", object, str], object]
 class DocumentReader:
     """Reads one document once."""
 
-    def __init__(self, *, strict_below: Iterable[str]) -> None:
-        """Unknown fields are errors at and below these paths."""
+    def __init__(self, *, strict_below: Iterable[str], namespace: object = "default") -> None:
+        """Unknown fields are errors at and below these paths. `namespace` is the document's."""
+        self._namespace = namespace
         #: Path -> problem. Only the first problem of each path is kept.
         self._found: dict[str, Problem] = {}
         self._strict_below = tuple(strict_below)
@@ -53,7 +60,7 @@ class DocumentReader:
     def part(self, kind: type[P], value: object, path: str) -> P | None:
         """Read an object. Returns None, and reports a problem, if it is wrong."""
         if not isinstance(value, Mapping):
-            self.wrong(path, "expected an object with fields")
+            self.wrong(path, _with_look_alike("expected an object with fields", value))
             return None
         before = len(self._found)
         self._check_names(kind, value, path)
@@ -84,6 +91,10 @@ class DocumentReader:
                 self.wrong(place, expected)
 
     def _check_names(self, kind: type[DocumentPart], value: Mapping[Any, object], path: str) -> None:
+        if kind.is_local and "namespace" in value:
+            if value["namespace"] not in (None, "", self._namespace):
+                self.wrong(below(path, "namespace"), _OWN_NAMESPACE)
+            value = {name: each for name, each in value.items() if name != "namespace"}
         is_strict = any(path == strict or path.startswith(f"{strict}.") for strict in self._strict_below)
         if not (is_strict and kind.__struct_config__.forbid_unknown_fields):
             return
@@ -94,7 +105,7 @@ class DocumentReader:
             elif name not in known:
                 near = get_close_matches(name, known, n=1, cutoff=0.7)
                 hint = f"; did you mean {near[0]}?" if near else f"; there are {', '.join(sorted(known))}"
-                self.wrong(below(path, name), f"expected no field of this name{hint}")
+                self.wrong(below(path, name), _with_look_alike(f"expected no field of this name{hint}", name))
 
 
 def read_document(kind: type[P], document: Mapping[str, object], strict_below: Iterable[str]) -> P:
@@ -110,17 +121,18 @@ def read_document(kind: type[P], document: Mapping[str, object], strict_below: I
     """
     if not isinstance(document, Mapping):
         raise DocumentError("read a document", [Problem("document", "expected an object with fields")])
-    reading = DocumentReader(strict_below=strict_below)
-    read = reading.part(kind, {name: value for name, value in document.items() if name != "status"}, "")
+    reading = DocumentReader(strict_below=strict_below, namespace=_names_of(document)[0])
+    read = reading.part(kind, {name: value for name, value in document.items() if name not in _NOT_READ}, "")
     if read is None or reading.problems:
-        raise DocumentError(f"read the document {_name_of(document)}", reading.problems)
+        name = "{}/{}".format(*_names_of(document))[:200]
+        raise DocumentError(f"read the document {name}", reading.problems)
     return read
 
 
-def _name_of(document: Mapping[str, object]) -> str:
+def _names_of(document: Mapping[str, object]) -> tuple[object, object]:
     metadata = document.get("metadata")
     names = metadata if isinstance(metadata, Mapping) else {}
-    return f"{names.get('namespace') or 'default'}/{names.get('name') or '(no name)'}"[:200]
+    return names.get("namespace") or "default", names.get("name") or "(no name)"
 
 
 def below(path: str, name: str) -> str:
@@ -159,6 +171,23 @@ def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
     )
 
 
+@cache
+def parts_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
+    """The name of each field in documents -> its type, if it is a part."""
+    described = inspect.type_info(kind)
+    assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+    return {field.encode_name: _part_of(field.type) for field in described.fields}
+
+
+def _part_of(kind: inspect.Type) -> type[DocumentPart] | None:
+    match kind:
+        case inspect.Metadata(type=inner) | inspect.UnionType(types=(inner, *_)):
+            return _part_of(inner)
+        case inspect.StructType(cls=cls) if issubclass(cls, DocumentPart):
+            return cls
+    return None
+
+
 def _default(field: inspect.Field) -> object:
     """The value of an absent field. None for a required one."""
     if field.default is not NODEFAULT:
@@ -172,9 +201,13 @@ def _decides(kind: type[DocumentPart], field: inspect.Field) -> bool:
     return field.name in kind.decisive or (field.required and not is_part)
 
 
-def _reader(kind: inspect.Type) -> Read:
+def _reader(kind: inspect.Type) -> Read:  # noqa: PLR0911 - one for each kind
     """The reader for values of this type."""
     match kind:
+        case inspect.Metadata(type=inner, extra={"size": True}):
+            return partial(_read_size, leaf_of(inner), f"expected {in_words(inner)}")
+        case inspect.Metadata(extra={"any_text": True}):
+            return partial(_read_plain, any_text, "expected a text")
         case inspect.Metadata(type=inner, extra=extra):
             rule = (extra or {}).get("rule")
             return _reader(inner) if rule is None else partial(_read_checked, _reader(inner), rule)
@@ -195,10 +228,16 @@ def _read_checked(read: Read, rule: TextRule, reading: DocumentReader, value: ob
     found = read(reading, value, path)
     if isinstance(found, str) and found and reading.noted == mark:
         try:
-            rule(found)
+            _check_text(rule, found)
         except ConfigurationError as error:
-            reading.wrong(path, error.why)
+            reading.wrong(path, _with_look_alike(error.why, found))
     return found
+
+
+@lru_cache(maxsize=256)
+def _check_text(rule: TextRule, text: str) -> None:
+    """Check a text. Valid ones are cached: documents share most names."""
+    rule(text)
 
 
 def _read_part(
@@ -234,9 +273,21 @@ def _read_mapping(
     return {name: read(reading, each, below(path, name)) for name, each in value.items()}
 
 
+def _read_size(leaf: Leaf, expected: str, reading: DocumentReader, value: object, path: str) -> object:
+    if isinstance(value, str) and not value.isdecimal():
+        expected += ' bytes, or as much in a size like "10MiB" or "10MB"'
+    return _read_plain(leaf, expected, reading, bytes_of(value), path)
+
+
 def _read_plain(leaf: Leaf, expected: str, reading: DocumentReader, value: object, path: str) -> object:
     try:
         return leaf(value)
     except (ValueError, msgspec.ValidationError):
-        reading.wrong(path, expected)
+        reading.wrong(path, _with_look_alike(expected, value))
         return None
+
+
+def _with_look_alike(expected: str, value: object) -> str:
+    """Add the character that people cannot see, if the value has one."""
+    name = name_look_alike(value) if isinstance(value, str) else ""
+    return f"{expected}; it has {name}: type it again" if name else expected

@@ -7,7 +7,7 @@ from them. Runs load this module without either.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import ClassVar, Self
+from typing import Annotated, ClassVar, Self
 
 from msgspec import Meta
 
@@ -18,6 +18,10 @@ from bao_backup.core.values import Value
 #: Marks a default that the CRD's schema contains, too, like the existing operator's. The API server writes it
 #: into documents. Other defaults are only described, so that documents stay as people wrote them.
 STORED_DEFAULT = Meta(extra={"stored": True})
+#: Marks a number of bytes, which may also be written as "10MiB" or "10MB".
+SIZE = Meta(extra={"size": True})
+#: A text that may have line breaks and other characters that are not printable.
+AnyText = Annotated[str, Meta(extra={"any_text": True})]
 
 
 def checked(rule: TextRule, description: str) -> Meta:
@@ -30,6 +34,8 @@ class DocumentPart(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     #: Fields that affect others. If one of them is wrong, `faults` is not called.
     decisive: ClassVar[tuple[str, ...]] = ()
+    #: Whether it names an object of the document's namespace. Then it may repeat that as `namespace`.
+    is_local: ClassVar[bool] = False
     #: Rules between the fields, for the reader and the CRD.
     rules: ClassVar[tuple[Rule, ...]] = ()
 

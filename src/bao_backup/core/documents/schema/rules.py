@@ -186,9 +186,13 @@ class Rule(NamedTuple):
     condition: Condition
     #: The message for people. It begins with "expected".
     expected: str
+    #: Whether it always holds while `field` is absent, so that the reader need not evaluate it then.
+    only_if_given: bool = False
 
     def problem(self, part: Value) -> str:
         """The message for this part. Empty if it satisfies the rule."""
+        if self.only_if_given and not getattr(part, _attributes(type(part))[self.field]):
+            return ""
         if self.condition.holds(part):
             return ""
         if isinstance(self.condition, ExactlyOne):
@@ -199,7 +203,7 @@ class Rule(NamedTuple):
 
 def only_if(path: str, condition: Condition, expected: str) -> Rule:
     """The field at this path may only be set if the condition holds."""
-    return Rule(path.partition(".")[0], ~Given(path) | condition, expected)
+    return Rule(path.partition(".")[0], ~Given(path) | condition, expected, only_if_given=True)
 
 
 def value_at(part: Value, path: str) -> object:

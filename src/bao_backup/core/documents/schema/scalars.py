@@ -9,6 +9,9 @@ from enum import Enum
 import msgspec
 from msgspec import inspect
 
+from bao_backup.core.catalog.selection import with_colons
+from bao_backup.core.documents.schema.spellings import spellings_of
+
 #: Converts a value. Raises ValueError or msgspec.ValidationError for a wrong one.
 Leaf = Callable[[object], object]
 
@@ -64,11 +67,21 @@ def _text(least: int, most: int | None) -> Leaf:
     return take
 
 
+def any_text(value: object) -> object:
+    """Take a text with any characters."""
+    if not isinstance(value, str):
+        raise ValueError
+    value.encode()  # half a character cannot be stored
+    return value
+
+
 def _choice(choices: type[Enum]) -> Leaf:
+    spelled = {spelling: each.value for each in choices for spelling in spellings_of(each.value)}
+
     def take(value: object) -> object:
         if not isinstance(value, str):
             raise ValueError
-        return choices(value)
+        return choices(spelled.get(value))
 
     return take
 
@@ -77,7 +90,7 @@ def _moment(*, must_have_zone: bool) -> Leaf:
     def take(value: object) -> object:
         if not isinstance(value, str | datetime):
             raise ValueError
-        moment = msgspec.convert(value, datetime)
+        moment = msgspec.convert(with_colons(value) if isinstance(value, str) else value, datetime)
         if must_have_zone and moment.tzinfo is None:
             raise ValueError
         return moment

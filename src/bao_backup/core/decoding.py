@@ -1,0 +1,58 @@
+"""Decodes the files that people give: as editors, shells and terminals save them."""
+
+from __future__ import annotations
+
+import codecs
+import re
+import unicodedata
+
+#: UTF-32 comes first: its little-endian mark begins with that of UTF-16.
+_MARKS = (
+    (codecs.BOM_UTF32_LE, "utf-32"),
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+#: Colours and cursor moves, window titles, and the choice of a character set (ECMA-48).
+_TERMINAL_CODE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|\([A-Z0-9])")
+#: `kubectl exec -t` in a terminal doubles the carriage return.
+_LINE_END = re.compile(r"\r\r?\n|\r")
+#: Joined files have a byte order mark at the start of each.
+_MARK = re.compile("^\ufeff+", re.MULTILINE)
+#: The first and the last line that script(1) adds.
+_SCRIPT = re.compile(r"\AScript started on .*|^Script done on .*\n?\Z", re.MULTILINE)
+#: Spaces and quotes that web pages and word processors put in the place of the plain ones.
+_LOOK_ALIKE = re.compile("[\u00a0\u00ad\u2000-\u200f\u2018\u2019\u201c-\u201e\u202f\u2060\u3000\ufeff]")
+
+
+def decode_text(raw: bytes, errors: str = "strict") -> str:
+    """The text of a file in UTF-8, UTF-16 or UTF-32. Its lines keep their numbers, and end in a line feed.
+
+    Byte order marks and what a terminal adds are removed. `errors` is that of `bytes.decode`.
+
+    Raises UnicodeDecodeError, which holds the bytes: do not chain it for a file with secrets.
+    """
+    text = _LINE_END.sub("\n", raw.decode(_encoding_of(raw), errors))
+    return _SCRIPT.sub("", _MARK.sub("", _TERMINAL_CODE.sub("", text)))
+
+
+def name_look_alike(text: str) -> str:
+    """Name the first character that only looks like a space or a quote: "a no-break space (U+00A0)".
+
+    Empty if there is none.
+    """
+    found = _LOOK_ALIKE.search(text)
+    if found is None:
+        return ""
+    name = unicodedata.name(found[0]).lower()
+    return f"{'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(found[0]):04X})"
+
+
+def _encoding_of(raw: bytes) -> str:
+    for mark, encoding in _MARKS:
+        if raw.startswith(mark):
+            return encoding
+    # UTF-16 without a mark, where the text begins in ASCII.
+    if re.match(rb"(?:[^\0]\0){2}", raw):
+        return "utf-16-le"
+    return "utf-16-be" if re.match(rb"(?:\0[^\0]){2}", raw) else "utf-8"

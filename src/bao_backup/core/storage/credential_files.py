@@ -1,0 +1,91 @@
+"""Reads storage credentials from one file: variables, AWS profiles, or a key as a cloud's console saves it.
+
+No error shows a value.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.storage.settings import KNOWN_CREDENTIALS
+
+#: Stands among the credentials of a file that names its store, too. No variable has this name.
+NAMES_ENDPOINT = "the file's endpoint"
+
+_FORMS = "give lines of NAME=VALUE, an AWS credentials file, or a folder with a file for each credential"
+#: As for sh, cmd and PowerShell.
+_ASSIGNMENT = re.compile(r"(?:(?:export|set)\s+|\$env:)?([\w.-]+)\s*=\s*(.*)", re.IGNORECASE)
+_SECTION = re.compile(r"\[\s*(?:profile\s+)?([^\]]+?)\s*\](?:\s*[#;].*)?")
+_QUOTED = re.compile(r"""(["'])(.*)\1;?(?:\s+#.*)?""")
+_ENDPOINTS = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "ENDPOINT_URL")
+_NAMES = {name.upper(): name for name in KNOWN_CREDENTIALS} | dict.fromkeys(_ENDPOINTS, NAMES_ENDPOINT)
+
+#: The number of a line, a name, and the text after its equals sign.
+_Line = tuple[int, str, str]
+
+
+def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
+    """The known credentials in a file, by name. Raises ConfigurationError.
+
+    Args:
+        text: the file's content.
+        profile: the value of AWS_PROFILE. Empty: the profile `default`, or the only one.
+        doing: the action, for errors.
+    """
+    if text.lstrip().startswith("{"):
+        if not re.search(r'"type"\s*:', text):
+            raise ConfigurationError(doing, "it is JSON, but no key of Google Cloud", hint=_FORMS)
+        return {"credentials.json": text}
+    if table := re.fullmatch(r"Access key ID,Secret access key\n([^,\n]+),([^,\n]+)", text.strip()):
+        return {"accessKeyId": table[1], "secretAccessKey": table[2]}
+    sections: dict[str, list[_Line]] = {}
+    section = ""
+    for number, line in enumerate((line.strip() for line in text.split("\n")), 1):
+        if header := _SECTION.fullmatch(line):
+            section = header[1]
+            sections.setdefault(section, [])
+        elif found := _ASSIGNMENT.fullmatch(line):
+            sections.setdefault(section, []).append((number, found[1], found[2]))
+        elif not line.startswith(("#", ";")) and any(name in line.upper() for name in _NAMES):
+            raise ConfigurationError(doing, f"line {number} is not NAME=VALUE", hint=_FORMS)
+    if set(sections) <= {""}:
+        return _values_of(sections.get("", ()), doing)
+    lines = sections[_choose(profile, [name for name in sections if name], doing)]
+    if any(name == "role_arn" for _, name, _ in lines):
+        hint = "leave --credentials out, and name the profile in AWS_PROFILE"
+        raise ConfigurationError(doing, "the profile assumes a role, and only keys are read here", hint=hint)
+    return _values_of([*sections.get("", ()), *lines], doing)
+
+
+def _choose(profile: str, names: list[str], doing: str) -> str:
+    wanted = profile or (names[0] if len(names) == 1 else "default")
+    if wanted not in names:
+        why = f"it has no profile {wanted}, only {', '.join(names[:10])}"
+        raise ConfigurationError(doing, why, hint="name one of them in AWS_PROFILE")
+    return wanted
+
+
+def _values_of(lines: Iterable[_Line], doing: str) -> dict[str, str]:
+    values: dict[str, str] = {}
+    for number, written, text in lines:
+        name = _NAMES.get(written.upper())
+        if name is None:
+            continue
+        quoted = _QUOTED.fullmatch(text)
+        value = quoted[2] if quoted else re.sub(r"(?:^|\s)#.*", "", text).strip()
+        if name == NAMES_ENDPOINT:
+            values[name] = values.get(name) or value
+            continue
+        if not quoted and value.startswith(("'", '"')):
+            hint = "write the value on one line, or give a folder with a file for each credential"
+            raise ConfigurationError(doing, f"the quote in line {number} is not closed", hint=hint)
+        if not text.startswith("'") and re.search(r"^[$`]|\$[({]", value):
+            why = f"{written} in line {number} refers to a variable or a command"
+            raise ConfigurationError(
+                doing, why, hint="write the value itself, or load the file in your shell"
+            )
+        if values.setdefault(name, value) != value:
+            raise ConfigurationError(doing, f"line {number} gives {written} a second value", hint="keep one")
+    return values

@@ -1,0 +1,40 @@
+"""Finds the history of a path in a cluster's backups, for the command and for the API."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.keys.source import KeySource
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.flows.barrier.history import History, HistoryFlow
+from bao_backup.flows.run_context import RunContext
+from bao_backup.terminal.reporter import ScopedReporter
+
+
+def find_history(
+    selected: SelectedBackups,
+    selection: Selection,
+    path: str,
+    keys: KeySource,
+    *,
+    values: bool,
+    context: RunContext,
+    prompts: ScopedReporter,
+    warn: Callable[[str], None],
+) -> History:
+    """The history of a path, which begins with its namespace. `prompts` makes room for questions.
+
+    Raises ObjectNotFoundError if no backup is selected, and as `HistoryFlow.find`.
+    """
+    every = selected.backups()
+    backups = selection.of(every)
+    if not backups:
+        doing = f"find backups in {selected.store.location}/{selected.prefix}"
+        why = f"none of its {count_in_words(len(every), 'backup')} is selected" if every else "there are none"
+        raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")
+    unseal = keys.opener(context.cancellation, prompts, ask_again=False)
+    flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn)
+    return flow.find(backups, path, values=values)

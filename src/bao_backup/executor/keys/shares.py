@@ -1,0 +1,107 @@
+"""Gets the unseal keys of one seal from files, a pipe or people, and finds those that open it."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from bao_backup.adapters.keys.unseal_keys import list_shares, read_shares
+from bao_backup.core.barrier.aes_gcm import AesGcm
+from bao_backup.core.barrier.key_wrappings import wrapping_of_word
+from bao_backup.core.barrier.seal_key import LocalSealKey
+from bao_backup.core.barrier.shares import find_seal_key
+from bao_backup.core.catalog.opened import KeyCheck
+from bao_backup.core.errors.keys import KeysUnusableError
+from bao_backup.core.snapshot.contents import Seal
+from bao_backup.core.snapshot.seal_blob import SealBlob
+from bao_backup.executor.keys.files import read_key_files
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.ports import SealKey
+from bao_backup.terminal.confirm import is_terminal
+from bao_backup.terminal.hidden import ask_hidden
+from bao_backup.terminal.output import print_message
+from bao_backup.terminal.reporter import ScopedReporter
+
+ASKED = "-"
+
+
+class GivenShares:
+    """The unseal keys for the root namespace or a sealable one. Each place is read once: it may be a pipe."""
+
+    def __init__(
+        self, places: Sequence[str], namespace: str, aes: AesGcm, stop: Cancellation, reporter: ScopedReporter
+    ) -> None:
+        """`places`: files, folders and "-". `namespace`: empty for the root, otherwise such as "team/"."""
+        self._places = list(dict.fromkeys(places))
+        self._namespace = namespace
+        self._aes = aes
+        self._stop = stop
+        self._reporter = reporter
+        self._read: list[bytes | KeysUnusableError] | None = None
+        self._typed: list[bytes] = []
+
+    def open(
+        self, seal: Seal, blobs: Sequence[SealBlob], *, ask_again: bool = True
+    ) -> tuple[SealKey, KeyCheck] | None:
+        """The seal's key, and the result for each given key. None if they do not open the seal.
+
+        With `ask_again`, people are asked again if their keys for another backup do not open this one.
+        Raises KeysUnusableError.
+        """
+        asks = ASKED in self._places and is_terminal() and (ask_again or not self._typed)
+        if self._read is None:
+            places = [place for place in self._places if place != ASKED or not asks]
+            self._read = [share for place in places for share in list_shares(_read_place(place))]
+        elif asks:
+            with suppress(KeysUnusableError):
+                if found := self._find([*self._read, *self._typed], seal, blobs):
+                    return found
+        if asks:
+            self._typed = self._ask(len(self._read) + 1, seal.threshold)
+        return self._find([*self._read, *self._typed], seal, blobs)
+
+    def _find(
+        self, given: Sequence[bytes | KeysUnusableError], seal: Seal, blobs: Sequence[SealBlob]
+    ) -> tuple[SealKey, KeyCheck] | None:
+        """A malformed key is only a wrong one, if the others are enough. Otherwise its error is raised."""
+
+        def opens(key: bytes) -> bool:
+            return LocalSealKey([key], self._aes).decrypt(blobs) is not None
+
+        malformed = next((each for each in given if isinstance(each, KeysUnusableError)), None)
+        shares = [each if isinstance(each, bytes) else b"" for each in given]
+        try:
+            found = find_seal_key(shares, seal, opens, self._namespace)
+        except KeysUnusableError as error:
+            raise malformed or error from None
+        if found is None and malformed is not None:
+            raise malformed
+        return None if found is None else (LocalSealKey([found[0]], self._aes), found[1])
+
+    def _ask(self, first: int, threshold: int) -> list[bytes]:
+        last = max(first, threshold)
+        of = f" of the namespace {self._namespace[:-1]}" if self._namespace else ""
+        with self._reporter.aside():
+            return [ask_share(f"Unseal key {n} of {last}{of}", self._stop) for n in range(first, last + 1)]
+
+
+def _read_place(place: str) -> bytes | dict[str, bytes]:
+    return sys.stdin.buffer.read() if place == ASKED else read_key_files(Path(place))
+
+
+def ask_share(question: str, stop: Cancellation) -> bytes:
+    """Ask until the answer has the form of a share. The input is hidden, and cleared between people."""
+    while True:
+        answer = ask_hidden(f"{question} (it is not shown):", stop)
+        with suppress(KeysUnusableError):
+            shares = read_shares(answer.encode(errors="replace"), recovery=True)
+            if len(shares) == 1:
+                return shares[0]
+        wrapping = wrapping_of_word(answer)
+        print_message(
+            f"That key {wrapping.state}; {wrapping.hint}"
+            if wrapping
+            else "That is no unseal key: 32 or 33 bytes in hex or base64, as operator init printed it."
+        )

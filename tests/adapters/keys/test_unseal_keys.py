@@ -1,0 +1,156 @@
+"""Unseal keys as people keep them. tests/servers/barrier/test_key_files.py has those of real programs."""
+
+import json
+import re
+import subprocess
+from base64 import b64encode
+from hashlib import sha512
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from bao_backup.adapters.keys.unseal_keys import read_shares
+from bao_backup.core.errors.keys import KeysUnusableError
+from bao_backup.executor.keys.files import read_key_files
+
+#: In base64, the second one begins like a comment.
+KEYS = (sha512(b"a").digest()[:33], b"\xff\xff" + sha512(b"b").digest()[:31], sha512(b"c").digest()[:33])
+A, B, C = (b64encode(key).decode() for key in KEYS)
+HEX = [key.hex() for key in KEYS]
+TOKEN = "hvs.Qm4xT8vLr2Zp9KcW7nHd3YbF"
+INIT = json.dumps({"unseal_keys_b64": [A, B, C], "unseal_keys_hex": HEX, "root_token": TOKEN}, indent=2)
+
+
+def encoded(text):
+    """The text in base64."""
+    return b64encode(text.encode()).decode()
+
+
+KEPT = {
+    "one a line": f"{A}\n{B}\n{C}",
+    "hex and base64": f"  {HEX[0].upper()}\n\n{B}\t\n{HEX[2]}\n",
+    "comments": f"# prod\n{A}  # alice\n; bob\n{B} // bob\n# {A}\n{C}\n",
+    "names": f"Keys of prod, 2 of 3\n-----\nalice: {A}\nbob:\u00a0{B}\ncarol:\n{C}\nroot: {TOKEN}\n{TOKEN}",
+    "env file": f"export UNSEAL_KEY_1=\"{A}\"\nUNSEAL_KEY_2='{B}'\nKEY3={C}\nVAULT_TOKEN={TOKEN}\nN=3\n",
+    "section": f"[prod]\nkey = {A}\nkey = {B}\nkey = {C}\n",
+    "script": f"#!/bin/sh\nset -e\nbao operator unseal {A}\nbao operator unseal {B}\nbao operator unseal {C}",
+    "markdown": f"```\n1. {A}\n- `{B}`\n| carol | {C} |\n```\n",
+    "pasted YAML": f"```yaml\nunseal_keys_b64:\u00a0\n- {A}\n- {B}\n- {C}\n```\n",
+    "commas": f"{A},{B}, {C}",
+    "hex in groups": "\n".join(key.hex(" ", 3) for key in KEYS),
+    "decrypted in a loop": "".join(HEX),
+    "array": json.dumps([A, B, C]),
+    "object": json.dumps({"key10": C, "key1": A, "key2": B, "cluster": "prod"}),
+    "answer of the API": json.dumps({"data": {"keys": HEX, "keys_base64": [A, B, C]}}),
+    "JSON in a text": json.dumps({"Name": "prod", "SecretString": INIT}),
+    "messages around JSON": f'Defaulted container "vault" out of: vault, init\n{INIT}\nexit 0\n',
+    "log": "".join(f"2026-01-02T03:04:05Z Unseal Key {n}: {key}\n" for n, key in enumerate((A, B, C), 1)),
+    "a key added by hand": f"Unseal Key 1: {A}\nUnseal Key 2: {B}\n{C}\n",
+    "recovery keys beside them": f"Recovery Key 1: {C}\n" + f"Key 1: {A}\nKey 2: {B}\nKey 3: {C}\n",
+    "Secret by hand": f"kind: Secret\ndata:\n  key1: {A}\n  key2: {encoded(B)}\nstringData:\n  key3: {C}\n",
+}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("form", KEPT)
+def test_every_key_in_its_order(form, encoding):
+    """Also from Windows."""
+    text = KEPT[form] if encoding == "utf-8" else KEPT[form].replace("\n", "\r\n")
+    assert read_shares(text.encode(encoding)) == KEYS
+
+
+def test_a_key_that_powershell_appended():
+    """The file then has two encodings."""
+    assert read_shares(f"Key 1: {A}\n".encode() + f"Key 2: {B}\r\n{C}\r\n".encode("utf-16")) == KEYS
+
+
+def test_a_repeated_key_stays():
+    """Whoever checks the keys names it."""
+    assert read_shares(f"{A}\n{A}".encode()) == read_shares(json.dumps({"key1": A, "key2": A}).encode())
+    assert read_shares(f"{A}\n{A}".encode()) == (KEYS[0], KEYS[0])
+
+
+REFUSED = [
+    (f"{A}\n{B[:-1]}\n{C}", r"share 2 is not 32 or 33 bytes in hex or base64 \(line 2\)"),
+    (f"{A}\n\n{C[:12]}", r"share 2 is not 32 or 33 bytes .*line 3"),
+    (f"alice: {A}\nbob: {C[:21]}\n  {C[21:]}", "share 2 is not"),
+    (f"Unseal Key 1: {A}\nUnseal Key 2: <lost>\nUnseal Key 3: {C}", "share 2 is not"),
+    (json.dumps([A, "lost", C]), "share 2 is not"),
+    (json.dumps({"key1": A, "key2": ""}), r"share 2 is not .*\(key2\)"),
+    (json.dumps({A: C[:30]}), "share 1 is not"),
+    (f"{A}\n{encoded(B)}", "share 2 is encoded twice.*base64 -d"),
+    (encoded(HEX[0] + "\n"), "share 1 is encoded twice"),
+    (json.dumps({"key1": encoded(A)}), "share 1 is encoded twice"),
+    (A.encode().hex(), "share 1 is encoded twice.*xxd -r -p"),
+    (encoded(INIT), "encoded twice"),
+    (INIT[:100], "not the JSON of operator init"),
+    (f"kind: Secret\ndata: [{A}", "nor other valid JSON or YAML: line 2"),
+    (f"kind: Secret\ndata:\n  key1: {A[:41]}", "not base64"),
+    (f"$ANSIBLE_VAULT;1.1;AES256\n{HEX[0]}", "ansible-vault view"),
+    ("key1: ENC[AES256_GCM,data:abc]", "sops -d"),
+    (f"Initial Root Token: {TOKEN}", "there is none"),
+    # Deeper than the limit that the client of Kubernetes sets, in case its tests ran before.
+    ('{"a":' * 13_000 + "1" + "}" * 13_000, "too deeply"),
+]
+
+
+@pytest.mark.parametrize(("text", "expected"), REFUSED, ids=range(len(REFUSED)))
+def test_nothing_is_dropped_or_shown(text, expected):
+    """The error names the position and the cause."""
+    with pytest.raises(KeysUnusableError) as caught:
+        read_shares(text.encode())
+    assert re.search(expected, caught.value.message)
+    assert not [key for key in (A, B, C, *HEX) if key[:10] in caught.value.message]
+
+
+@pytest.mark.parametrize("text", [f"{A}\n{B}\n{C}\n", HEX[0], INIT])
+def test_what_base64_wrapped(text):
+    """It breaks its output into lines."""
+    with pytest.raises(KeysUnusableError, match="encoded twice"):
+        read_shares(subprocess.check_output(["base64"], input=text.encode()))
+
+
+def test_recovery_keys_only_where_they_help():
+    """They make a root token, and open no backup."""
+    raw = json.dumps({"unseal_keys_b64": None, "recovery_keys_b64": [A, B, C]}).encode()
+    assert read_shares(raw, recovery=True) == KEYS
+    with pytest.raises(KeysUnusableError, match="recovery keys"):
+        read_shares(raw)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"vault-unseal-10": HEX[2], "vault-unseal-2": HEX[1], "vault-unseal-0": HEX[0], "vault-root": TOKEN},
+        {"init.json": INIT, "key1": A, "threshold": "2"},
+        {"alice": A, "bob": B, "carol": C, "ca.crt": f"-----BEGIN CERTIFICATE-----\n{encoded(A)}\n"},
+    ],
+)
+def test_a_mounted_secret(tmp_path, files):
+    """With the links that the kubelet makes."""
+    (tmp_path / "..data").mkdir()
+    for name, text in files.items():
+        (tmp_path / "..data" / name).write_text(text)
+        (tmp_path / name).symlink_to(f"..data/{name}")
+    assert read_shares(read_key_files(tmp_path)) == KEYS
+
+
+@pytest.mark.parametrize("value", [A, B, HEX[0], f"{A},{C}"])
+def test_a_key_as_the_name_of_the_file(value):
+    """The error does not repeat it."""
+    with pytest.raises(KeysUnusableError, match="in the place of the file's name") as caught:
+        read_key_files(Path(value))
+    assert value[4:14] not in caught.value.message
+
+
+@given(st.sampled_from(list(KEPT.values())), st.integers(0, 300), st.integers(0, 30), st.binary(max_size=4))
+def test_any_damage_gives_keys_or_our_error(text, at, cut, inserted):
+    """And the error has no key."""
+    raw = text.encode()
+    try:
+        shown = "" if read_shares(raw[:at] + inserted + raw[at + cut :]) else A
+    except KeysUnusableError as error:
+        shown = error.message
+    assert not [key for key in (A, B, C, *HEX) if key[10:30] in shown]

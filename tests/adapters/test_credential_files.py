@@ -1,0 +1,115 @@
+"""Credentials in one file, and other small files as Windows saves them."""
+
+import json
+import os
+
+import pytest
+from tests.harness.certificates import Authority
+
+from bao_backup.adapters.keys.ed25519 import generate_key, read_signing_key
+from bao_backup.adapters.openbao.connection import trust
+from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.system import require_credentials
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.storage.settings import find_credentials
+from bao_backup.wiring import read_trusted_keys
+
+SECRET = "hush/a+b#c="
+KEYS = {"accessKeyId": "id", "secretAccessKey": SECRET}
+ENV = f"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY={SECRET}\n"
+PROFILE = f"aws_access_key_id = id\naws_secret_access_key = {SECRET}\n"
+OTHER = "aws_access_key_id = other\naws_secret_access_key = other\n"
+CONNECTION = "AccountName=a;AccountKey=hush==;EndpointSuffix=example"
+GOOGLE = json.dumps({"type": "service_account"}, indent=1)
+
+
+@pytest.fixture
+def read(tmp_path, monkeypatch):
+    """Read a file with this text, with AWS_PROFILE set to `profile`."""
+
+    def run(text, profile="", encoding="utf-8"):
+        monkeypatch.setenv("AWS_PROFILE", profile)
+        (tmp_path / "file").write_text(text, encoding, newline=None if encoding == "utf-8" else "\r\n")
+        return require_credentials(str(tmp_path / "file"))
+
+    return run
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize(
+    ("text", "profile", "expected"),
+    [
+        (ENV, "any", KEYS),
+        (
+            f"set -a\nexport AWS_ACCESS_KEY_ID='id' # a\nAWS_SECRET_ACCESS_KEY={SECRET} # b\nX=$Y",
+            "",
+            KEYS,
+        ),
+        (f'$Env:AWS_ACCESS_KEY_ID="id"\nSET AWS_SECRET_ACCESS_KEY={SECRET}', "", KEYS),
+        (f"[other]\n{OTHER}\n; mine\n[default]\n{PROFILE}", "", KEYS),
+        (f"[default]\n{OTHER}[profile team a]\n{PROFILE}region=eu\n", "team a", KEYS | {"region": "eu"}),
+        (f"[only]\n{PROFILE}", "", KEYS),
+        (f"Access key ID,Secret access key\nid,{SECRET}\n", "", KEYS),
+        (f'AZURE_STORAGE_CONNECTION_STRING="{CONNECTION}"', "", {"connectionString": CONNECTION}),
+        (GOOGLE, "", {"credentials.json": GOOGLE}),
+    ],
+)
+def test_the_same_as_a_folder(read, text, profile, expected, encoding):
+    """Variables of each shell, profiles, and what the consoles save."""
+    assert find_credentials(read(text, profile, encoding)) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "profile", "expected"),
+    [
+        (f"[a]\n{PROFILE}[b]\n{OTHER}", "", "no profile default, only a, b; name one of them in AWS_PROFILE"),
+        (f"[default]\n{PROFILE}", "prod", "no profile prod"),
+        (f"[default]\n{PROFILE}role_arn = arn:x", "", "assumes a role"),
+        ("[default]\nregion = eu\nsso_session = a", "", "no credentials of a store"),
+        ("", "", "no credentials of a store"),
+        (f"{ENV}AWS_ACCESS_KEY_ID=hush", "", "line 3 gives AWS_ACCESS_KEY_ID a second value"),
+        ('AWS_ACCESS_KEY_ID="$(pass hush)"', "", "refers to a variable or a command"),
+        ('AWS_ACCESS_KEY_ID="hush', "", "quote in line 1 is not closed"),
+        ("AWS_ACCESS_KEY_ID: hush", "", "line 1 is not NAME=VALUE"),
+        ('{"AccessKey": "hush"}', "", "no key of Google Cloud"),
+    ],
+)
+def test_nothing_is_guessed_or_shown(read, text, profile, expected):
+    """The error names the cause."""
+    with pytest.raises(ConfigurationError) as caught:
+        read(text, profile)
+    assert expected in caught.value.message
+    assert "hush" not in caught.value.message
+
+
+def test_an_endpoint_in_the_file_is_not_dropped(read):
+    """The keys would go to Amazon."""
+    credentials = read(f"{ENV}AWS_ENDPOINT_URL=http://127.0.0.1:9")
+    with pytest.raises(ConfigurationError, match="names an endpoint"):
+        open_store(parse_target_url("s3://backups"), credentials)
+    assert open_store(parse_target_url("s3://backups?endpoint=http://127.0.0.1:9"), credentials)
+
+
+def test_a_pipe_is_refused(tmp_path):
+    """Its second reading would be empty."""
+    os.mkfifo(tmp_path / "pipe")
+    with pytest.raises(ConfigurationError, match="no regular file"):
+        require_credentials(str(tmp_path / "pipe"))
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_keys_and_certificates_from_windows(tmp_path, encoding):
+    """A CA, a signing key, its public key, and the files of a Secret."""
+
+    def saved(name, text):
+        (tmp_path / name).write_text(text, encoding, newline="\r\n")
+        return tmp_path / name
+
+    assert len(trust(str(saved("ca", Authority(tmp_path / "a").ca_file.read_text()))).get_ca_certs()) == 1
+    private, public, key_id = generate_key()
+    assert read_signing_key(saved("private", private.decode())).key_id == key_id
+    [trusted] = read_trusted_keys([saved("public", public.decode())])
+    assert trusted.public_key in public.decode()
+    saved("accessKeyId", "id\n")
+    assert find_credentials(require_credentials(str(tmp_path))) == {"accessKeyId": "id"}

@@ -1,0 +1,141 @@
+"""The Helm values of snapshot agents become documents, with the charts' defaults."""
+
+import pytest
+from tests.core.convert.test_formats import SERVER, SHELL, backup_of, converted
+
+from bao_backup.core.convert.conversion import FILL_IN, SecretValue
+from bao_backup.core.convert.formats import convert
+
+
+def openbao(config, **agent):
+    """Values of the OpenBao chart."""
+    return {"snapshotAgent": {"enabled": True, "config": {"s3Uri": "s3://vaults", **config}, **agent}}
+
+
+def test_the_openbao_chart():
+    """Its settings, the Service of its servers, and the Secret that is there already."""
+    config = {"s3Host": "store.example", "s3Uri": "s3://vaults/eu/", "s3ExpireDays": 9, "baoAuthPath": "k8s"}
+    values = openbao(config, schedule="7 1 * * *", s3CredentialsSecret="access") | {
+        "global": {"tlsDisable": False, "namespace": "security"},
+        "fullnameOverride": "bao",
+        "server": {"ha": {"enabled": True}},
+    }
+    (document,) = converted(values).documents
+    assert document["metadata"]["namespace"] == "security"
+    assert document["spec"] == {
+        "connection": {"addresses": ["https://bao-active.security.svc:8200"]},
+        "backup": {
+            "schedule": "7 1 * * *",
+            "auth": {"method": "kubernetes", "role": "snapshot", "mountPath": "k8s"},
+            "target": {
+                "provider": "s3",
+                "bucket": "vaults",
+                "pathPrefix": "eu",
+                "endpoint": "https://store.example",
+                "usePathStyle": True,
+                "credentialsSecretRef": {"name": "access"},
+            },
+            "retention": {"maxAge": "9d"},
+        },
+    }
+    for wrapped in ({"openbao": values}, {"kind": "HelmRelease", "spec": {"values": values}}):
+        assert convert(wrapped, "vault", (), (SHELL,)).documents == [document]
+
+
+@pytest.mark.parametrize(
+    ("config", "fields"),
+    [
+        ({"s3Host": "s3.eu-north-1.amazonaws.com"}, {"region": "eu-north-1"}),
+        (
+            {"s3Host": "store.example", "s3Bucket": "%(bucket)s.store.example"},
+            {"endpoint": "https://store.example", "usePathStyle": False},
+        ),
+        (
+            {"s3Host": "minio:9000", "s3cmdExtraFlag": "-v --no-ssl --region lab --secret_key=PRIVATE"},
+            {"endpoint": "http://minio:9000", "usePathStyle": True, "region": "lab", "allowInsecure": True},
+        ),
+    ],
+)
+def test_where_s3cmd_uploads(config, fields):
+    """By its host, the form of the bucket's host, and its options."""
+    assert backup_of(converted(openbao(config)))["target"] == {"provider": "s3", "bucket": "vaults", **fields}
+
+
+def test_the_defaults_of_the_openbao_chart():
+    """A default that says where backups go has a note. An empty age deletes nothing."""
+    conversion = converted(openbao({}))
+    assert (backup_of(conversion)["schedule"], backup_of(conversion)["retention"]) == (
+        "*/15 * * * *",
+        {"maxAge": "14d"},
+    )
+    assert any("s3Host: it is not set" in note for note in conversion.notes)
+    assert "retention" not in backup_of(converted(openbao({"s3ExpireDays": ""})))
+
+
+def test_variables_of_the_openbao_chart():
+    """They replace `config`. Those from Secrets are named."""
+    names = ("S3_HOST", "AWS_ACCESS_KEY_ID")
+    values = openbao(
+        {"s3Host": "unused.example"},
+        extraEnvironmentVars={"S3_URI": "s3://other", "BAO_ADDR": SERVER, "NEW": "PRIVATE"},
+        extraSecretEnvironmentVars=[{"envName": name, "secretName": "s", "secretKey": "k"} for name in names],
+    )
+    conversion = convert(values, "vault")
+    target = backup_of(conversion)["target"]
+    assert (target["bucket"], target["endpoint"]) == ("other", FILL_IN)
+    assert conversion.documents[0]["spec"]["connection"]["addresses"] == [SERVER]
+    assert conversion.secrets["vault-store"]["AWS_ACCESS_KEY_ID"].source == "the key k of the Secret s"
+    assert any("extraEnvironmentVars.NEW: not carried over" in note for note in conversion.notes)
+
+
+def agent(storages, *variables):
+    """Values of the chart of vault-raft-snapshot-agent."""
+    return {
+        "config": {"vault": {"nodes": {"urls": [SERVER]}}, "snapshots": {"storages": storages}},
+        "deployment": {"spec": {"extraEnv": list(variables)}},
+    }
+
+
+def test_the_chart_of_the_agent():
+    """Its defaults, and the variables of its pod: none is read from this machine."""
+    conversion = converted(
+        agent(
+            {"aws": {"bucket": "vaults"}},
+            {"name": "AWS_ENDPOINT_URL", "value": "https://store.example"},
+            {"name": "AWS_ACCESS_KEY_ID", "value": "PRIVATE"},
+            {"name": "AWS_SECRET_ACCESS_KEY", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}},
+            {"name": "VRSA_SNAPSHOTS_STORAGES_AWS_KEYPREFIX", "value": "eu"},
+        )
+    )
+    assert backup_of(conversion) == {
+        "schedule": "@every 1h",
+        "auth": {"method": "kubernetes", "role": "vault-raft-snapshot-agent"},
+        "target": {
+            "provider": "s3",
+            "bucket": "vaults",
+            "endpoint": "https://store.example",
+            "pathPrefix": "eu",
+            "credentialsSecretRef": {"name": "vault-store"},
+        },
+        "retention": {"maxCount": 72},
+    }
+    assert conversion.secrets["vault-store"] == {
+        "accessKeyId": SecretValue("PRIVATE"),
+        "secretAccessKey": SecretValue(source="the key k of the Secret s"),
+    }
+    assert any("storages.local: not carried over: its emptyDir" in note for note in conversion.notes)
+
+
+@pytest.mark.parametrize(
+    ("local", "names"),
+    [
+        ({"enabled": False}, ["vault"]),
+        ({"volume": {"persistentVolumeClaim": {"create": True}}}, ["vault-gcp", "vault-local"]),
+    ],
+)
+def test_the_volume_of_the_agent(local, names):
+    """A lasting one gets its document, with a note."""
+    conversion = converted(agent({"gcp": {"bucket": "vaults"}, "local": local}))
+    assert [each["metadata"]["name"] for each in conversion.documents] == names
+    marked = [each.document for each in conversion.marks if "local.volume" in each.message]
+    assert marked == [1] * (len(names) - 1)

@@ -1,0 +1,116 @@
+"""Files of unseal keys, made by the programs that make them for users. The server judges what is read."""
+
+import json
+import os
+import shlex
+import subprocess
+from base64 import b64encode
+
+import pytest
+from tests.harness import build
+from tests.harness.openbao.cluster import NOT_INITIALISED, RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+from tests.harness.process import wait_until
+
+from bao_backup.adapters.keys.unseal_keys import read_shares
+from bao_backup.core.errors.keys import KeysUnusableError
+
+pytestmark = pytest.mark.servers
+
+SHARES = ("-key-shares=3", "-key-threshold=3")
+
+
+def in_terminal(cluster, *arguments):
+    """What the server's command prints into a terminal, as with `kubectl exec -it ... > FILE`."""
+    settings = {"ADDR": cluster.nodes[0].url, "TOKEN": cluster.root_token}
+    return subprocess.check_output(
+        ["script", "-qec", shlex.join([str(cluster.binary), "operator", *arguments]), os.devnull],
+        env=os.environ | cluster.program.variables(settings) | {"HOME": str(cluster.folder), "TERM": "xterm"},
+        stdin=subprocess.DEVNULL,
+    )
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def fresh(request, tmp_path):
+    """A server that is not initialised."""
+    cluster = RaftCluster(tmp_path, program(request.param), tls=False, without_token=True)
+    [node] = cluster.nodes
+    try:
+        node.start()
+        wait_until("the node", lambda: node.health() == NOT_INITIALISED, seconds=60, log=node.process.log)
+        yield cluster
+    finally:
+        cluster.stop()
+
+
+def unseals(cluster, shares):
+    """Whether the last of three shares unseals the server."""
+    answers = [cluster.nodes[0].ask("PUT", "sys/unseal", {"key": share.hex()}) for share in shares]
+    return [answer["sealed"] for answer in answers] == [True, True, False]
+
+
+@pytest.mark.parametrize("form", ["json", "yaml"])
+def test_init(fresh, form):
+    """Also as PowerShell saves it."""
+    printed = in_terminal(fresh, "init", f"-format={form}", *SHARES)
+    shares = read_shares(printed)
+    assert read_shares(subprocess.check_output(["iconv", "-t", "UTF-16"], input=printed)) == shares
+    assert unseals(fresh, shares)
+
+
+def test_init_as_text_then_rekeys(fresh):
+    """The keys of each rekey authorise the next one. The file has its progress, too."""
+    printed = in_terminal(fresh, "init", *SHARES)
+    shares = read_shares(printed)
+    assert unseals(fresh, shares)
+    fresh.root_token = printed.split(b"Root Token: ")[1].split(b"\x1b")[0].strip().decode()
+    fresh.wait_for_leader()
+    rekey = "rotate-keys" if "bao" in fresh.binary.name else "rekey"
+    for form in ("table", "json", "yaml"):
+        nonce = json.loads(in_terminal(fresh, rekey, "-init", "-format=json", *SHARES))["nonce"]
+        steps = [in_terminal(fresh, rekey, f"-nonce={nonce}", f"-format={form}", key.hex()) for key in shares]
+        former, shares = shares, read_shares(b"".join(steps))
+        assert len(set(shares) - set(former)) == len(shares) == 3
+
+
+@pytest.mark.parametrize("fresh", [OPENBAO], indirect=True)
+def test_keys_that_are_pgp_encrypted(fresh, tmp_path, sockets):
+    """They are named, and the command of the hint decrypts them."""
+    environment = os.environ | {"GNUPGHOME": str(sockets)}
+
+    def shell(command):
+        return subprocess.check_output(["sh", "-ec", command], env=environment, cwd=tmp_path)
+
+    try:
+        shell("gpg -q --batch --passphrase '' --quick-gen-key alice@example.test rsa2048 encr,sign")
+        shell("gpg --export | base64 > public")
+        keys = ",".join([str(tmp_path / "public")] * 3)
+        printed = in_terminal(fresh, "init", "-format=json", f"-pgp-keys={keys}", *SHARES)
+        with pytest.raises(KeysUnusableError, match="share 1 is still PGP-encrypted"):
+            read_shares(printed)
+        decrypted = b""
+        init = json.loads(printed)
+        for key in (*init["unseal_keys_b64"][:2], init["unseal_keys_hex"][2]):
+            (tmp_path / "FILE").write_text(key)
+            with pytest.raises(KeysUnusableError, match="PGP-encrypted") as caught:
+                read_shares(f"Key 1 fingerprint: {'ab' * 20}; value: {key}".encode())
+            decrypted += shell(caught.value.hint.partition(": ")[2])
+        assert unseals(fresh, read_shares(decrypted))
+        for options in ("-e -r alice", "-a -e -r alice", "-c --batch --passphrase p"):
+            with pytest.raises(KeysUnusableError, match="the file is still PGP-encrypted"):
+                read_shares(shell(f"gpg -q {options} < FILE"))
+    finally:
+        shell("gpgconf --kill gpg-agent")
+
+
+@pytest.mark.parametrize("form", ["yaml", "json"])
+def test_a_secret_of_kubectl(form):
+    """Its keys in the order of their numbers, without the token."""
+    keys = [bytes([number]) * 33 for number in range(11)]
+    values = [f"--from-literal=key{number}={b64encode(key).decode()}" for number, key in enumerate(keys)]
+    create = ["create", "secret", "generic", "unseal", "--dry-run=client", f"--output={form}"]
+    printed = subprocess.check_output(
+        [build.binary("kubectl"), *create, *values, f"--from-literal=root-token=s.{'x' * 24}"],
+        env={"KUBECONFIG": os.devnull},
+    )
+    assert read_shares(printed) == tuple(keys)
