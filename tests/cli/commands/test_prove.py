@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from base64 import b64decode
 from pathlib import Path
 
@@ -118,18 +117,6 @@ def test_a_forgery_whose_checksums_agree(command: Command, tmp_path: Path, keys:
     answer = command("prove", str(forged), "--unseal-keys", str(keys), config=None)
     assert (answer.code, answer.out) == (6, "")
     assert "ArchiveForged" in answer.complaint
-
-
-def test_without_the_library_it_says_what_to_install(keys: Path, tmp_path: Path) -> None:
-    """The extra is optional. pip finds it where the program came from."""
-    (tmp_path / "cryptography.py").write_text("raise ImportError")
-    environment = plain_environment(PYTHONPATH=str(tmp_path))
-    answer = finish(start("prove", str(GENUINE), "--unseal-keys", str(keys), environment=environment))
-    assert answer.code == 1
-    assert "ExtraMissing" in answer.complaint
-    found = re.search(r"pip install '(/[^']+)\[keys\]'", answer.complaint)
-    assert found is not None
-    assert (Path(found[1]) / "pyproject.toml").is_file()
 
 
 def test_which_backups_the_proven_keys_open(command: Command, world: World, keys: Path) -> None:

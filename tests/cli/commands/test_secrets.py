@@ -49,16 +49,17 @@ def test_one_secret(secrets: Command) -> None:
     assert found["metadata"]["version"] == 1
     assert FACTS["canary"]["value"] in found["data"].values()
     (field,) = (name for name, value in found["data"].items() if value == FACTS["canary"]["value"])
-    assert secrets("get", "secret/app/7", "--field", field).out == f"{FACTS['canary']['value']}\n"
+    assert secrets("get", "secret/app/7", "--field", field).out == FACTS["canary"]["value"]
 
 
 @pytest.mark.parametrize(
     ("arguments", "why"),
     [
-        (("secret/app/none",), "there is no such secret"),
+        (("secret/app/none",), "there is no such secret; bao-backup secrets history finds"),
         (("secret/app/7", "--version", "9"), "there is no version 9; kept: 1"),
         (("secret/app/7", "--field", "none"), "has no such field"),
         (("nowhere/app",), "nothing is mounted there; KV engines: secret/"),
+        (("auth/nowhere/role/app",), "nothing is mounted there; auth methods: auth/"),
         (("secret/app/7", "--namespace", "team"), "there is no namespace team/"),
         (("identity/x",), "--raw shows its storage entries"),
         (("identity/x", "--raw"), "there is no such storage entry"),

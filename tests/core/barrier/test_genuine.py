@@ -14,7 +14,7 @@ from bao_backup.core.barrier.mounts import MountCollector
 from bao_backup.core.barrier.proof import RecordOpener
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.sealed import BarrierCollector, SealedBarrier, open_barrier
-from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.core.errors.keys import RecordsUnreadableError, SealUnsupportedError
 
 AES = load_aes_gcm()
 FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())
@@ -53,13 +53,13 @@ def test_another_key_opens_nothing() -> None:
 
 @pytest.mark.parametrize("text", [b"", b"[]", b'["AAAA"]', b'["' + b"A" * 43 + b'="]', b"{}", b"\xff"])
 def test_a_seal_that_holds_something_else(text: bytes) -> None:
-    """Neither another form nor another root key opens the keyring."""
-    with pytest.raises(KeysRefusedError):
+    """Another root key is damage. Another form is not checked."""
+    with pytest.raises(RecordsUnreadableError if len(text) > 40 else SealUnsupportedError):
         open_barrier(sealed(), text, AES)
 
 
 def test_each_changed_or_moved_record_is_found() -> None:
-    """A changed bit, a value under another path, and an unencrypted value are counted by area."""
+    """A changed bit and a value under another path are damage. An unencrypted value is not checked."""
     records = dict(RECORDS)
     first, second, third = (path for path in records if path.startswith(b"sys/policy/"))
     records[first] = records[first][:-1] + bytes([records[first][-1] ^ 1])
@@ -68,8 +68,8 @@ def test_each_changed_or_moved_record_is_found() -> None:
     opener = RecordOpener(Keyrings([keyring()]))
     opener.take(list(records.items()))
     found = opener.finish()
-    assert found.unreadable == 3
-    assert [(area.name, area.entries) for area in found.unreadable_areas] == [("sys/policy", 3)]
+    assert (found.unreadable, found.not_checked) == (2, 1)
+    assert [(area.name, area.entries) for area in found.unreadable_areas] == [("sys/policy", 2)]
 
 
 def test_nothing_that_holds_a_key_shows_it() -> None:
@@ -79,9 +79,9 @@ def test_nothing_that_holds_a_key_shows_it() -> None:
     assert repr(KEY) not in shown
 
 
-def test_an_engine_says_whether_its_values_are_wrapped_by_the_seal() -> None:
-    """For Vault Enterprise: values that cannot be read then do not count as missing."""
+def test_mounts_of_other_namespaces_in_the_root_table() -> None:
+    """Vault Enterprise stores them so. They are counted, and are not taken for the root's."""
     collector = MountCollector()
-    entry = b'{"path": "kv/", "type": "kv", "uuid": "1", "seal_wrap": true}'
-    collector.take(b"core/mounts/1", entry)
-    assert [mount.seal_wrap for mount in collector.mounts] == [True]
+    entries = [{"path": "kv/", "type": "kv", "uuid": "1", "namespace_id": name} for name in ("root", "aB3dE")]
+    assert collector.take(b"core/mounts", json.dumps({"entries": entries}).encode()) == 1
+    assert len(collector.mounts) == 1

@@ -5,17 +5,21 @@ from __future__ import annotations
 from base64 import b64encode
 
 import msgspec
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from tests.core.barrier.test_genuine import AES, KEY, RECORDS, keyring, sealed
 
-from bao_backup.core.barrier.key_texts import combine_shares, read_shares, read_static_key
+from bao_backup.adapters.keys.unseal_keys import read_shares
+from bao_backup.core.barrier.key_texts import read_static_key
 from bao_backup.core.barrier.keyring import KEYRING_PATH, open_keyring, read_root_key
 from bao_backup.core.barrier.kv import read_data, read_metadata, read_version
 from bao_backup.core.barrier.mounts import MountCollector
 from bao_backup.core.barrier.seal_key import LocalSealKey
+from bao_backup.core.barrier.shares import find_seal_key
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.snapshot.contents import Seal
 
+SEAL = Seal(type="shamir", shares=3, threshold=2)
 ROOT_KEY = read_root_key(LocalSealKey([KEY], AES).decrypt(sealed().blobs) or b"") or b""
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=20),
@@ -54,6 +58,7 @@ def test_one_changed_bit_closes_a_record(path: bytes, place: int, bit: int) -> N
 
 
 @given(text=st.binary(max_size=200) | JSON.map(msgspec.json.encode))
+@example(text=b'{"entries": [{"path": "kv/", "type": "kv", "uuid": "1"}]}')
 def test_records_of_any_content(text: bytes) -> None:
     """Mounts, namespaces, metadata and versions: malformed ones are skipped."""
     collector = MountCollector()
@@ -70,7 +75,7 @@ def test_keys_that_were_mistyped(texts: list[str]) -> None:
     """One of our errors, which repeats nothing of the input."""
     typed = [text for text in texts if len(text) > 20]
     try:
-        combine_shares(read_shares("\n".join(texts)), 2)
+        find_seal_key(read_shares("\n".join(texts).encode(errors="replace")), SEAL, KEY.__eq__)
         read_static_key("\n".join(texts).encode(errors="replace"))
     except BaoBackupError as error:
         shown = f"{error.message}{error.details}{error.__cause__!r}"

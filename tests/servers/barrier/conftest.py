@@ -12,12 +12,12 @@ from tests.harness.openbao.seals import TRANSIT_KEY, static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
 from tests.servers.barrier.filled import Filled, fill, rekey
 
-#: Server, and how it is sealed: Shamir's shares and threshold, or an automatic seal. Vault has no static one.
+#: Server, and how it is sealed: Shamir's shares and threshold, or an automatic seal. Vault has no static one,
+#: and its lived-in cluster has 3 of 5.
 CASES = [
-    (name, seal)
-    for name in (OPENBAO, OPENBAO_BEFORE, VAULT)
-    for seal in ("1 of 1", "3 of 5", "static", "transit")
-    if (name, seal) != (VAULT, "static")
+    *((OPENBAO, seal) for seal in ("3 of 5", "static", "transit")),
+    *((OPENBAO_BEFORE, seal) for seal in ("1 of 1", "static")),
+    *((VAULT, seal) for seal in ("1 of 1", "transit")),
 ]
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -13,6 +12,7 @@ from urllib.parse import quote
 from tests.harness import client
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.features import wait_for
 
 #: Names that need care in URLs, in storage paths and in tables.
 NAMES = ("app/db", "app/db/replica", "ünïcode/名前", "a b+c%d", "deep/er/and/deeper")
@@ -73,7 +73,7 @@ def ask_in(cluster: RaftCluster, namespace: str, method: str, path: str, body: A
     headers = {"X-Vault-Token": cluster.root_token, "X-Vault-Namespace": namespace}
     content = b"" if body is None else json.dumps(body).encode()
     url = f"{leader.url}/v1/{path}"
-    answer = client.request(method, url, body=content, headers=headers, context=leader.context, timeout=30)
+    answer = client.request(method, url, body=content, headers=headers, context=leader.context)
     if answer.status >= 300:
         raise HarnessError(f"{method} {path} in {namespace}: {answer.status} {answer.body!r}")
     return answer.json() if answer.body else {}
@@ -103,7 +103,7 @@ def _expect(cluster: RaftCluster, filled: Filled, namespace: str, path: str, ver
     leader = cluster.leader()
     headers = {"X-Vault-Token": cluster.root_token, "X-Vault-Namespace": namespace}
     url = f"{leader.url}/v1/{place}"
-    answer = client.request("GET", url, body=b"", headers=headers, context=leader.context, timeout=30)
+    answer = client.request("GET", url, body=b"", headers=headers, context=leader.context)
     filled.secrets[namespace, path, version] = answer.json()["data"]
 
 
@@ -117,8 +117,4 @@ def rekey(cluster: RaftCluster, shares: int, threshold: int) -> list[str]:
 
 def wait_for_kv(cluster: RaftCluster, path: str, data: Mapping[str, Any]) -> None:
     """Write the first secret of a new engine of version 2: it answers 400 until it has created its keys."""
-    for _ in range(100):
-        if cluster.leader().request("PUT", path, {"data": data}, token=cluster.root_token).status == 200:
-            return
-        time.sleep(0.1)
-    raise HarnessError("the KV engine does not get ready")
+    wait_for(cluster, "PUT", path, {"data": data})

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.features import wait_for
 from tests.servers.barrier.filled import wait_for_kv
 
 from bao_backup.cli.main import main
@@ -35,3 +36,33 @@ def test_a_deleted_secret_is_called_deleted(
     found = {row["path"].removeprefix("compared/"): row for row in json.loads(capfd.readouterr().out)}
     states = {name: (row["newVersion"], row["newState"]) for name, row in found.items()}
     assert states == {"deleted": (1, "deleted"), "destroyed": (1, "destroyed"), "written": (2, "there")}
+
+
+def test_a_moved_engine(openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    """Its records stay where they are, but every path changes. Either path finds them."""
+    openbao.ask("PUT", "sys/mounts/here/kv", {"type": "kv"})
+    openbao.ask("PUT", "sys/mounts/here/totp", {"type": "totp"})
+    for name in ("same", "written"):
+        openbao.ask("PUT", f"here/kv/{name}", {"a": 1})
+    old, new, keys = tmp_path / "old.snap", tmp_path / "new.snap", tmp_path / "keys"
+    openbao.command("operator", "raft", "snapshot", "save", str(old))
+    for name in ("kv", "totp"):
+        openbao.ask("PUT", "sys/remount", {"from": f"here/{name}", "to": f"there/{name}"})
+        wait_for(openbao, "GET", f"sys/mounts/there/{name}")
+    wait_for(openbao, "GET", "there/kv/same")
+    openbao.ask("PUT", "there/kv/written", {"a": 2})
+    openbao.command("operator", "raft", "snapshot", "save", str(new))
+    for name in ("kv", "totp"):
+        openbao.ask("DELETE", f"sys/mounts/there/{name}")
+    keys.write_text(openbao.unseal_key)
+    for path in ("", "here", "there"):
+        capfd.readouterr()
+        assert (
+            main(["secrets", "diff", str(old), str(new), path, "--unseal-keys", str(keys), "-o", "json"]) == 0
+        )
+        said = capfd.readouterr()
+        assert [(row["change"], row["oldPath"], row["path"]) for row in json.loads(said.out)] == [
+            ("moved", "here/kv/same", "there/kv/same"),
+            ("changed", "here/kv/written", "there/kv/written"),
+        ]
+        assert "there/totp/ (moved from here/totp/)" in said.err

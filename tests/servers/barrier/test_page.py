@@ -16,10 +16,10 @@ from tests.servers.program import Site
 
 pytestmark = pytest.mark.servers
 
-PAGES = [Path(__file__).parents[3] / "docs" / name for name in ("opening-a-backup.md", "drills.md")]
+PAGES = [Path(__file__).parents[3] / "docs/how-to" / name for name in ("opening-a-backup.md", "drills.md")]
 #: What is asked before a block goes on; keys are typed twice, since the backup has a threshold of 2.
 KEYS = ("Unseal key 1 of 2", "Unseal key 2 of 2")
-CONFIRM = "Write it? (yes/no)"
+CONFIRM = "? (yes/no)"
 
 
 @pytest.fixture
@@ -34,10 +34,13 @@ def test_the_pages(cluster: RaftCluster, site: Site, in_folder: FolderPlace, tmp
     cluster.ask("DELETE", "sys/mounts/secret")
     cluster.ask("PUT", "sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(cluster, "secret/data/app/db", {"password": "the-right-one"})
+    cluster.ask("PUT", "secret/data/app/smtp", {"data": {"password": "lost"}})
     site.describe("vault", cluster, in_folder.target(site))
     shares = rekey(cluster, 3, 2)
     assert site.backup("vault").code == 0
     cluster.ask("PUT", "secret/data/app/db", {"data": {"password": "a-mistake"}})
+    cluster.ask("DELETE", "secret/metadata/app/smtp")
+    cluster.ask("PUT", "secret/data/app/webhook", {"data": {"url": "newer"}})
     assert site.backup("vault").code == 0
     token = tmp_path / "token"
     token.write_text(cluster.root_token)
@@ -64,6 +67,7 @@ def test_the_pages(cluster: RaftCluster, site: Site, in_folder: FolderPlace, tmp
     assert not [share for share in shares if share in printed]
     restored = cluster.ask("GET", "secret/data/app/db")["data"]
     assert (restored["data"], restored["metadata"]["version"]) == ({"password": "the-right-one"}, 3)
+    assert cluster.ask("GET", "secret/data/app/smtp")["data"]["data"] == {"password": "lost"}
 
 
 def _environment(home: Path) -> dict[str, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -14,28 +15,42 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 DATA = {"user": "app", "port": 5432, "on": True, "none": None, "hosts": ["a", "b"], "deep": {"k": "v"}}
+#: What a program may read from a pipe, and must get byte for byte.
+EXACT = {
+    "text": "grün\n\n",
+    "numbers": [1.0, 1e-7, 1e21, 12345678901234567890, 0, -2.5, {"n": 100.0}],
+}
 
 
 def test_as_kv_get_does(openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    """The whole text, one field alone, and the data of the JSON; of both versions of the engine."""
+    """The whole text, one field alone, and the data of the JSON; of both versions; and a policy."""
     openbao.ask("PUT", "sys/mounts/printed", {"type": "kv", "options": {"version": "2"}})
     wait_for_kv(openbao, "printed/data/app", DATA)
     openbao.ask("PUT", "printed/metadata/app", {"custom_metadata": {"owner": "team"}})
     openbao.ask("PUT", "secret/printed", DATA)
+    openbao.ask("PUT", "printed/data/exact", {"data": EXACT})
+    openbao.ask("PUT", "secret/exact", EXACT)
+    openbao.ask("PUT", "secret/escape", {"a": "\x1b[31m"})
+    openbao.ask(
+        "PUT", "sys/policies/acl/printed", {"policy": '# rules\npath "a" {\n\tcapabilities = ["read"]\n}\n'}
+    )
     snapshot, keys = tmp_path / "backup.snap", tmp_path / "keys"
     openbao.command("operator", "raft", "snapshot", "save", str(snapshot))
     keys.write_text(openbao.unseal_key)
 
-    def printed(*arguments: str) -> str:
+    def printed(*arguments: str, code: int = 0) -> str:
         capfd.readouterr()
-        assert main(["secrets", "get", str(snapshot), *arguments, "--unseal-keys", str(keys)]) == 0
+        assert main(["secrets", "get", str(snapshot), *arguments, "--unseal-keys", str(keys)]) == code
         return capfd.readouterr().out
 
     for path in ("printed/app", "secret/printed"):
         assert printed(path) == openbao.command("kv", "get", path)
-        assert printed(path, "--field", "deep").rstrip("\n") == openbao.command(
-            "kv", "get", "-field=deep", path
-        )
         theirs = json.loads(openbao.command("kv", "get", "-format=json", path))
         assert json.loads(printed(path, "--output", "json"))["data"] == theirs["data"]
+        assert printed(path, "--field", "none", code=1) == ""  # `kv get` fails for null, too
+    for path, field in product(("printed/exact", "secret/exact"), EXACT):
+        assert printed(path, "--field", field) == openbao.command("kv", "get", f"-field={field}", path)
+    assert printed("secret/escape", "--field", "a") == "\x1b[31m"  # `kv get` would drop this part of a value
+    assert printed("sys/policies/acl/Printed") == openbao.command("policy", "read", "printed")
+    openbao.ask("DELETE", "sys/policies/acl/printed")
     openbao.ask("DELETE", "sys/mounts/printed")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -27,11 +28,14 @@ def test_the_secret_gets_its_own_name_in_every_engine(
     def restore() -> int:
         server = ("--to", openbao.leader().url, "--ca-file", str(openbao.ca_file), "--token-file", str(token))
         what = ("secrets", "restore", str(snapshot), "lost/app", "--unseal-keys", str(keys))
-        return main([*what, *server, "--yes", "--quiet"])
+        return main([*what, *server, "--yes", "--quiet", "--output", "json"])
 
     openbao.ask("DELETE", "sys/mounts/lost")
     openbao.ask("PUT", "sys/mounts/lost", {"type": "kv"})
+    capfd.readouterr()
     assert restore() == 0
+    result = json.loads(capfd.readouterr().out)
+    assert result == {"path": "lost/app", "server": openbao.leader().url, "existed": False}
     assert openbao.ask("LIST", "lost/")["data"]["keys"] == ["app"]
     assert openbao.ask("GET", "lost/app")["data"] == {"password": "old"}
 

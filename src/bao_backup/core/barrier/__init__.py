@@ -2,5 +2,5 @@
 
 All functions are pure. AES-GCM is passed in (`aes_gcm`); only Shamir's interpolation is implemented here.
 Printed objects and errors never contain a key, a share or a value. Start with `keyring`; the whole chain from
-shares to a value is in docs/opening-a-backup.md.
+shares to a value is in docs/how-to/opening-a-backup.md.
 """

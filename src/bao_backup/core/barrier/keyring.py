@@ -14,6 +14,7 @@ from collections.abc import Sequence
 import msgspec
 
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE, NONCE_SIZE, AesGcm, Cipher
+from bao_backup.core.barrier.forms import unwrap
 
 KEYRING_PATH = b"core/keyring"
 #: Term and version, before the nonce.
@@ -42,6 +43,7 @@ class Keyring:
     def __init__(self, keys: dict[int, bytes], aes: AesGcm, prefix: bytes = b"") -> None:
         """`keys`: term -> key. `prefix`: the folder of its namespace; empty for the root's."""
         self.prefix = prefix
+        self.aes = aes
         ciphers = {term.to_bytes(TERM_SIZE, "big"): aes.cipher(key) for term, key in keys.items()}
         self._with_path = {term + _WITH_PATH: cipher for term, cipher in ciphers.items()}
         self._without_path = {term + _WITHOUT_PATH: cipher for term, cipher in ciphers.items()}
@@ -76,6 +78,7 @@ class Keyrings:
         """`keyrings`: the root namespace's first."""
         self._keyrings = tuple(keyrings)
         self.root = self._keyrings[0]
+        self.aes = self.root.aes
         #: The keyring of the last record. It is tried first, since records of a namespace are neighbours.
         self.current = self._keyrings[0]
         self.prefixes = frozenset(keyring.prefix for keyring in self._keyrings)
@@ -83,10 +86,11 @@ class Keyrings:
     def decrypt(self, path: bytes, value: bytes) -> bytes | None:
         """The plain value, from the first keyring that decrypts it. None if none does."""
         text = self.current.decrypt(path, value)
-        if text is not None or len(self._keyrings) == 1:
+        if text is not None:
             return text
+        value = unwrap(value)
         for keyring in self._keyrings:
-            text = None if keyring is self.current else keyring.decrypt(path, value)
+            text = keyring.decrypt(path, value)
             if text is not None:
                 self.current = keyring
                 return text
@@ -102,10 +106,16 @@ def read_root_key(unsealed: bytes) -> bytes | None:
     return _decode_key(text)
 
 
-def open_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> Keyring | None:
-    """The keyring of the namespace at `prefix`. None if the root key does not decrypt it."""
+def decrypt_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> bytes | None:
+    """The plain text of the keyring of the namespace at `prefix`. None if its authentication fails."""
+    value = unwrap(value)
     associated = prefix + KEYRING_PATH if value[TERM_SIZE:HEAD_SIZE] == _WITH_PATH else None
-    text = aes.decrypt(root_key, value[HEAD_SIZE:], associated)
+    return aes.decrypt(root_key, value[HEAD_SIZE:], associated)
+
+
+def open_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> Keyring | None:
+    """The keyring of the namespace at `prefix`. None if it cannot be decrypted, or has an unknown format."""
+    text = decrypt_keyring(value, root_key, aes, prefix)
     if text is None:
         return None
     try:

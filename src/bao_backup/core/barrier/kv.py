@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from typing import Any
 
 import msgspec
@@ -49,6 +50,23 @@ class VersionState(Value, frozen=True, kw_only=True, omit_defaults=False):
         return "destroyed" if self.destroyed else "deleted" if self.is_deleted(now) else "there"
 
 
+class Stock(StrEnum):
+    """Whether a backup holds the value of a secret."""
+
+    THERE = "there"
+    MISSING = "no value"
+    UNREADABLE = "unreadable"
+
+    @classmethod
+    def of(cls, value: object | None) -> Stock:
+        """The stock of a record that exists, from its decrypted value."""
+        return cls.UNREADABLE if value is None else cls.THERE
+
+    def describe(self, state: VersionState | None, now: datetime) -> str:
+        """The state of a version. It is "there" or "deleted" only if its value can be read."""
+        return state.describe(now) if state and (state.destroyed or self is Stock.THERE) else self.value
+
+
 class SecretMetadata(Value, frozen=True, kw_only=True):
     """The metadata of a secret in a versioned engine."""
 
@@ -56,6 +74,24 @@ class SecretMetadata(Value, frozen=True, kw_only=True):
     current: int
     versions: tuple[VersionState, ...]
     custom: dict[str, str]
+    max_versions: int = 0
+    cas_required: bool = False
+    #: In seconds.
+    delete_version_after: int = 0
+    #: Only OpenBao has it.
+    metadata_cas_required: bool = False
+
+    @property
+    def settings(self) -> dict[str, Any]:
+        """What people have set, as the API takes it. Defaults are left out."""
+        settings = {
+            "custom_metadata": self.custom,
+            "max_versions": self.max_versions,
+            "cas_required": self.cas_required,
+            "delete_version_after": self.delete_version_after,
+            "metadata_cas_required": self.metadata_cas_required,
+        }
+        return {name: value for name, value in settings.items() if value}
 
     def find(self, version: int) -> VersionState | None:
         """This version, or the current one for 0. None if it was deleted."""
@@ -67,12 +103,17 @@ class Secret:
     """A secret's value and metadata. Printing it shows no value."""
 
     def __init__(
-        self, data: dict[str, Any], state: VersionState | None = None, custom: dict[str, str] | None = None
+        self, data: dict[str, Any], state: VersionState | None = None, settings: dict[str, Any] | None = None
     ) -> None:
-        """`state` and `custom`: of a versioned engine only."""
+        """`state` and `settings`: of a versioned engine only."""
         self.data = data
         self.state = state
-        self.custom = custom
+        self.settings = settings or {}
+
+    @property
+    def custom(self) -> dict[str, str] | None:
+        """Its custom metadata, if it has any."""
+        return self.settings.get("custom_metadata")
 
 
 def read_metadata(text: bytes) -> SecretMetadata | None:
@@ -85,12 +126,22 @@ def read_metadata(text: bytes) -> SecretMetadata | None:
             bytes_field(pair, 1).decode(): bytes_field(pair, 2).decode()
             for pair in map(read_message, _messages(fields, 10))
         }
+        lifetime = number_field(read_message(bytes_field(fields, 9)), 1) if 9 in fields else 0
     except (NotProtobufError, UnicodeDecodeError):
         return None
     if not name:
         return None
     in_order = tuple(sorted(versions, key=lambda state: state.version))
-    return SecretMetadata(name=name, current=number_field(fields, 3), versions=in_order, custom=custom)
+    return SecretMetadata(
+        name=name,
+        current=number_field(fields, 3),
+        versions=in_order,
+        custom=custom,
+        max_versions=number_field(fields, 7),
+        cas_required=bool(number_field(fields, 8)),
+        delete_version_after=lifetime,
+        metadata_cas_required=bool(number_field(fields, 400)),
+    )
 
 
 def version_path(salt: bytes, name: str, version: int) -> bytes:

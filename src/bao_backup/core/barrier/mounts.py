@@ -10,12 +10,14 @@ import zlib
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.values import Value
 
 #: The storage paths of namespaces and mounts begin like this, after the namespace's folder.
 _TABLES = (b"core/mounts", b"core/local-mounts")
+_AUTH_TABLES = (b"core/auth", b"core/local-auth")
 _NAMESPACES = b"core/namespaces/"
 #: The first byte of a value that is compressed with gzip (`sdk/helper/compressutil`).
 _GZIP_CANARY = b"G"
@@ -24,6 +26,10 @@ _GZIP = 31
 _TABLE_LIMIT = 256 << 20
 #: The engines whose secrets can be read by name.
 KV_TYPES = frozenset({"kv", "generic", "ns_kv"})
+#: The engines that every namespace has.
+_BUILT_IN = frozenset({"system", "identity", "cubbyhole", "agent_registry"})
+#: The API's path of ACL policies.
+POLICIES = "sys/policies/acl/"
 
 
 class Mount(Value, frozen=True, kw_only=True):
@@ -38,13 +44,42 @@ class Mount(Value, frozen=True, kw_only=True):
     version: int = 1
     #: The folder of its records, such as `logical/<uuid>/`.
     folder: bytes
-    #: Whether Vault Enterprise also encrypts the values with the seal. Elsewhere this has no effect.
-    seal_wrap: bool = False
+    #: Whether an external plugin served it.
+    external: bool = False
 
     @property
     def is_kv(self) -> bool:
         """Whether its secrets can be read by name."""
         return self.type in KV_TYPES
+
+    @property
+    def is_built_in(self) -> bool:
+        """Whether every namespace has it."""
+        return self.type in _BUILT_IN
+
+    @property
+    def is_policies(self) -> bool:
+        """Whether it stands for the ACL policies of a namespace, which are stored like KV version 1."""
+        return self.path == POLICIES
+
+    @property
+    def full_path(self) -> str:
+        """Its path with that of its namespace."""
+        return self.namespace + self.path
+
+    @property
+    def engine_folder(self) -> bytes:
+        """The folder that the server gave it. A versioned engine has its `folder` inside."""
+        return self.folder if self.version == 1 else self.folder[: self.folder.rindex(b"/", 0, -1) + 1]
+
+    def unversioned_name(self, path: bytes) -> str | None:
+        """The name of the secret at a storage path of this KV engine. None for the records of version 2.
+
+        An engine that is being upgraded to version 2 has records of both versions.
+        """
+        if self.version == 2 and path.startswith(self.folder):
+            return None
+        return path[len(self.engine_folder) :].decode("utf-8", "replace")
 
 
 class _Entry(msgspec.Struct):
@@ -55,7 +90,8 @@ class _Entry(msgspec.Struct):
     uuid: str
     backend_aware_uuid: str = ""
     options: dict[str, Any] | None = None
-    seal_wrap: bool = False
+    namespace_id: str = ""
+    running_sha256: str = ""
 
 
 class _Table(msgspec.Struct):
@@ -72,28 +108,34 @@ class MountCollector:
     def __init__(self) -> None:
         self._namespaces = {b"": ""}
         self._entries: list[tuple[bytes, _Entry]] = []
+        self._auth_entries: list[tuple[bytes, _Entry]] = []
 
     @staticmethod
     def wants(path: bytes) -> bool:
         """Whether the record at this path describes mounts or namespaces."""
-        return path[len(namespace_prefix(path)) :].startswith((*_TABLES, _NAMESPACES))
+        return path[len(namespace_prefix(path)) :].startswith((*_TABLES, *_AUTH_TABLES, _NAMESPACES))
 
-    def take(self, path: bytes, text: bytes) -> None:
-        """Read a decrypted record that `wants` selected. Malformed data is ignored."""
+    def take(self, path: bytes, text: bytes) -> int:
+        """Read a decrypted record that `wants` selected. Returns how many entries it cannot read."""
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
         text = decompress(text)
+        entries = self._auth_entries if name.startswith(_AUTH_TABLES) else self._entries
         try:
             if name.startswith(_NAMESPACES):
                 folder = b"namespaces/" + name[len(_NAMESPACES) :] + b"/"
                 self._namespaces[folder] = msgspec.json.decode(text, type=_Namespace).path
-            elif name in _TABLES:
-                table = msgspec.json.decode(text, type=_Table)
-                self._entries += [(prefix, entry) for entry in table.entries or ()]
+            elif name in _TABLES or name in _AUTH_TABLES:
+                found = msgspec.json.decode(text, type=_Table).entries or []
+                # Vault Enterprise has the mounts of all namespaces in one table, and their data elsewhere.
+                own = [(prefix, entry) for entry in found if prefix or entry.namespace_id in ("", "root")]
+                entries += own
+                return len(found) - len(own)
             else:
-                self._entries.append((prefix, msgspec.json.decode(text, type=_Entry)))
+                entries.append((prefix, msgspec.json.decode(text, type=_Entry)))
         except (ValueError, RecursionError):
-            return
+            return 1
+        return 0
 
     @property
     def namespaces(self) -> dict[str, bytes]:
@@ -106,18 +148,43 @@ class MountCollector:
         found = [self._mount(prefix, entry) for prefix, entry in self._entries if prefix in self._namespaces]
         return tuple(sorted(found, key=lambda mount: (mount.namespace, mount.path)))
 
+    @property
+    def auth_mounts(self) -> tuple[Mount, ...]:
+        """All auth methods, by namespace and path. Their paths begin with "auth/"."""
+        found = [
+            replace(
+                self._mount(prefix, entry),
+                path=f"auth/{entry.path}",
+                folder=prefix + f"auth/{entry.uuid}/".encode(),
+            )
+            for prefix, entry in self._auth_entries
+            if prefix in self._namespaces
+        ]
+        return tuple(sorted(found, key=lambda mount: (mount.namespace, mount.path)))
+
+    @property
+    def policy_mounts(self) -> tuple[Mount, ...]:
+        """The ACL policies of each open namespace, as if they were an engine."""
+        return tuple(
+            replace(mount, path=POLICIES, type="policy", folder=mount.folder + b"policy/")
+            for mount in self.mounts
+            if mount.type == "system"
+        )
+
     def _mount(self, prefix: bytes, entry: _Entry) -> Mount:
         versioned = str((entry.options or {}).get("version", "")) == "2"
         folder = prefix + b"logical/" + entry.uuid.encode() + b"/"
         if versioned:
             folder += entry.backend_aware_uuid.encode() + b"/"
+        if entry.path == "sys/":
+            folder = prefix + b"sys/"
         return Mount(
             namespace=self._namespaces[prefix],
             path=entry.path,
             type=entry.type.removeprefix("ns_"),
             version=2 if versioned else 1,
             folder=folder,
-            seal_wrap=entry.seal_wrap,
+            external=bool(entry.running_sha256),
         )
 
 

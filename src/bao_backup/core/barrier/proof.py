@@ -6,47 +6,22 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
+from bao_backup.core.barrier.forms import Form, form_of
 from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyrings
 from bao_backup.core.barrier.sealed import namespace_prefix
-from bao_backup.core.snapshot.areas import Areas
+from bao_backup.core.catalog.opened import OpenedRecords
+from bao_backup.core.errors.base import printable
+from bao_backup.core.snapshot.areas import LEAVES, OTHER, Areas
 from bao_backup.core.snapshot.contents import Area
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
-from bao_backup.core.values import Value
+from bao_backup.core.snapshot.inventory import SEAL_KEY
 
-#: Records that servers store as plain text, or encrypted with the seal instead of the barrier, in OpenBao 2.4
-#: to 2.7 and Vault 1.21. All others must be readable with the barrier's keys.
-PLAIN_PATHS = frozenset(
-    {
-        SEAL_KEY,
-        SEAL_BLOB_KEY,
-        b"core/recovery-config",
-        b"core/recovery-key",
-        b"core/lock",
-        b"core/initialize-lock",
-        b"core/cluster/local/name",
-    }
-)
 _CHILD = re.compile(rb"((?:namespaces/[0-9a-f-]{36}/)?)core/(namespaces/[0-9a-f-]{36})")
 #: Most records are below these paths, and none of them describes a namespace.
 _ENGINES = b"logical/"
-
-
-class OpenedRecords(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """The numbers of records that the keys decrypted, and of all others."""
-
-    #: Decrypted with the given keys.
-    opened: int
-    #: Stored as plain text by design.
-    plain: int
-    #: In sealable namespaces whose keys were not given.
-    closed: int
-    #: Cannot be decrypted, although they should.
-    unreadable: int
-    #: Their numbers by area, without names.
-    unreadable_areas: tuple[Area, ...] = ()
-    #: The number of sealable namespaces that were not opened.
-    closed_namespaces: int = 0
+#: The number of names of unchecked records. Further ones count as "other".
+_NAME_LIMIT = 20
+_NAME_SIZE = 120
 
 
 class RecordOpener:
@@ -54,7 +29,10 @@ class RecordOpener:
 
     def __init__(self, keyrings: Keyrings) -> None:
         self._keyrings = keyrings
-        self._opened = self._plain = 0
+        self._opened = self._plain = self._wrapped = 0
+        self._unknown: dict[str, list[int]] = {}
+        #: The namespaces in which a record was decrypted.
+        self._known: set[bytes] = set()
         self._unreadable = Areas()
         self._closed: Counter[bytes] = Counter()
         self._closed_sizes: Counter[bytes] = Counter()
@@ -70,13 +48,14 @@ class RecordOpener:
         for path, value in entries:
             if not ordinary:
                 self._note_namespace(path)
-            if decrypt(path, value) is not None:
-                opened += 1
-            elif self._keyrings.decrypt(path, value) is not None:
-                opened += 1
+            if decrypt(path, value) is None:
+                if self._keyrings.decrypt(path, value) is None:
+                    opened += self._judge(path, value)
+                    continue
                 decrypt = self._keyrings.current.decrypt
-            else:
-                opened += self._judge(path, value)
+            opened += 1
+            if not ordinary and not path.endswith(SEAL_KEY):  # that one is behind the parent's barrier
+                self._known.add(namespace_prefix(path))
         self._opened += opened
 
     def finish(self) -> OpenedRecords:
@@ -86,6 +65,9 @@ class RecordOpener:
         for prefix, count in self._closed.items():
             if self._is_behind(prefix, closed):
                 in_closed += count
+            elif prefix not in self._known:
+                # A sealable namespace that is being deleted loses its keyring before its other records.
+                self._note_unknown(prefix[:-1].decode(), count, self._closed_sizes[prefix])
             else:
                 counts, _ = damaged.find(prefix)
                 counts[0] += count
@@ -98,6 +80,11 @@ class RecordOpener:
             unreadable=sum(area.entries for area in areas),
             unreadable_areas=areas,
             closed_namespaces=len(closed),
+            not_checked=sum(entries for entries, _ in self._unknown.values()),
+            not_checked_areas=tuple(
+                Area(name=name, entries=entries, size=size) for name, (entries, size) in self._unknown.items()
+            ),
+            seal_wrapped=self._wrapped,
         )
 
     def _note_namespace(self, path: bytes) -> None:
@@ -113,8 +100,12 @@ class RecordOpener:
         name = path[len(prefix) :]
         if name == KEYRING_PATH and prefix in self._keyrings.prefixes:
             return True
-        if name in PLAIN_PATHS:
+        form = form_of(name, value)
+        if form is Form.PLAIN:
             self._plain += 1
+        elif form is not Form.BARRIER:
+            self._wrapped += form is Form.SEAL_WRAPPED
+            self._note_unknown(_public_name(prefix, name), 1, len(path) + len(value))
         elif prefix:
             self._closed[prefix] += 1
             self._closed_sizes[prefix] += len(path) + len(value)
@@ -123,6 +114,13 @@ class RecordOpener:
             counts[0] += 1
             counts[1] += len(path) + len(value)
         return False
+
+    def _note_unknown(self, name: str, entries: int, size: int) -> None:
+        if name not in self._unknown and len(self._unknown) >= _NAME_LIMIT:
+            name = OTHER
+        counts = self._unknown.setdefault(name, [0, 0])
+        counts[0] += entries
+        counts[1] += size
 
     def _is_behind(self, prefix: bytes, closed: set[bytes]) -> bool:
         """Whether a namespace or one of its parents is closed."""
@@ -135,3 +133,10 @@ class RecordOpener:
                 return bool(closed)
             prefix = self._parents[prefix]
         return False
+
+
+def _public_name(prefix: bytes, name: bytes) -> str:
+    """The beginning of a storage path. It ends before the name of a secret, a token or a lease."""
+    area = LEAVES.match(name)
+    start = area.group()[:-1] if area else b"/".join(name.split(b"/")[:3])
+    return printable((prefix + start[:_NAME_SIZE]).decode("ascii", "replace"))

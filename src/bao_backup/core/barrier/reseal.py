@@ -1,7 +1,7 @@
 """Gives a snapshot a new Shamir seal: the root key and the data stay, and the unseal keys change.
 
 A few records change: the seal's configuration, the root key under the seal, and the seal key behind the
-barrier, which only a Shamir seal stores. Recovery keys are removed, because they are for automatic seals.
+barrier, which only a Shamir seal stores. Recovery keys and the copies of former keys are removed.
 tests/servers/barrier restores such snapshots.
 """
 
@@ -23,7 +23,16 @@ from bao_backup.core.values import Value
 
 #: The record with the seal key. Servers with a Shamir seal store it behind the barrier.
 SHAMIR_KEY_PATH = b"core/shamir-kek"
-_RECOVERY_PATHS = (b"core/recovery-config", b"core/recovery-key")
+#: Records about the former seal and its keys.
+_FORMER_PATHS = (
+    b"core/recovery-config",
+    b"core/recovery-key",
+    b"core/recovery-keys-backup",
+    b"core/unseal-keys-backup",
+    b"core/seal-gen-info",
+)
+#: Settings for the former keys. A server refuses a seal that has another number of PGP keys than of shares.
+_FORMER_SETTINGS = ("pgp_keys", "backup", "nonce")
 
 
 class ShareScheme(Value, frozen=True, kw_only=True):
@@ -65,7 +74,7 @@ class ShamirSeal:
         `unsealed` is the decrypted blob of the old seal.
         """
         config: dict[str, Any] = msgspec.json.decode(barrier.seal_config, type=dict[str, Any])
-        config |= {
+        config = {name: value for name, value in config.items() if name not in _FORMER_SETTINGS} | {
             "type": "shamir",
             "secret_shares": self._scheme.shares,
             "secret_threshold": self._scheme.threshold,
@@ -73,9 +82,20 @@ class ShamirSeal:
         return {
             SEAL_KEY: msgspec.json.encode(config),
             SEAL_BLOB_KEY: self._encrypt(self._nonces[0], unsealed),
-            SHAMIR_KEY_PATH: keyring.encrypt(SHAMIR_KEY_PATH, self._nonces[1], self._key),
-            **dict.fromkeys(_RECOVERY_PATHS),
+            SHAMIR_KEY_PATH: keyring.encrypt(barrier.prefix + SHAMIR_KEY_PATH, self._nonces[1], self._key),
+            **dict.fromkeys(_FORMER_PATHS),
         }
+
+    def replace_namespace_records(
+        self, barrier: SealedBarrier, unsealed: bytes, keyring: Keyring, parent: Keyring
+    ) -> Mapping[bytes, bytes | None]:
+        """The same for a sealable namespace, whose configuration is behind the barrier of its `parent`.
+
+        Each namespace needs a `ShamirSeal` of its own, which seals nothing else.
+        """
+        prefix, records = barrier.prefix, self.replace_records(barrier, unsealed, keyring)
+        config = parent.encrypt(prefix + SEAL_KEY, self._nonces[2], records[SEAL_KEY] or b"")
+        return {prefix + path: value for path, value in {**records, SEAL_KEY: config}.items()}
 
     def seal_sums(self, sums: bytes) -> bytes:
         """`SHA256SUMS.sealed` of the new archive."""

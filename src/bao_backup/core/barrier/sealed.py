@@ -9,13 +9,24 @@ from __future__ import annotations
 import re
 
 from bao_backup.core.barrier.aes_gcm import AesGcm
-from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring, open_keyring, read_root_key
-from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.core.barrier.forms import Form, form_of
+from bao_backup.core.barrier.keyring import (
+    KEYRING_PATH,
+    Keyring,
+    decrypt_keyring,
+    open_keyring,
+    read_root_key,
+)
+from bao_backup.core.errors.keys import RecordsUnreadableError, SealUnsupportedError
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY, read_seal
 from bao_backup.core.snapshot.seal_blob import SealBlob, read_seal_blobs
 from bao_backup.core.values import Value
 
+SEAL_WRAP_HINT = "the backup is not checked: to read it, restore it into Vault Enterprise with the same seal"
+_UNKNOWN_HINT = (
+    "the backup is not checked: a newer bao-backup may know the format, and a server can restore it"
+)
 _NAMESPACE = re.compile(rb"namespaces/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/")
 
 
@@ -85,16 +96,33 @@ class BarrierCollector:
         }
 
 
+def check_supported(barrier: SealedBarrier, doing: str) -> None:
+    """Raise SealUnsupportedError if no key can open this barrier here."""
+    form = form_of(KEYRING_PATH, barrier.keyring)
+    if form is Form.SEAL_WRAPPED:
+        why = "Vault Enterprise has wrapped its keyring with the seal, and seal wrap is not supported"
+        raise SealUnsupportedError(doing, why, hint=SEAL_WRAP_HINT)
+    if not barrier.keyring:
+        raise SealUnsupportedError(doing, "it has no keyring", hint=_UNKNOWN_HINT)
+    if form is not Form.BARRIER:
+        raise SealUnsupportedError(doing, "its keyring has an unknown format", hint=_UNKNOWN_HINT)
+    if not barrier.blobs:
+        why = "it stores no root key, as clusters do that were initialised before Vault 1.3"
+        raise SealUnsupportedError(doing, why, hint="rekey the cluster, and take a new backup")
+
+
 def open_barrier(barrier: SealedBarrier, unsealed: bytes, aes: AesGcm) -> Keyring:
-    """The keyring of a barrier, from the decrypted blob of its seal. Raises KeysRefusedError."""
+    """The keyring of a barrier, from the decrypted blob of its seal.
+
+    Raises RecordsUnreadableError if the keyring fails its authentication, else SealUnsupportedError.
+    """
     doing = "open the barrier of the backup"
     root_key = read_root_key(unsealed)
     if root_key is None:
-        raise KeysRefusedError(doing, "the seal did not encrypt a root key")
+        raise SealUnsupportedError(doing, "its root key has an unknown format", hint=_UNKNOWN_HINT)
     keyring = open_keyring(barrier.keyring, root_key, aes, barrier.prefix)
-    if keyring is None:
-        why = "the seal's key gives a root key that does not open the keyring"
-        raise KeysRefusedError(
-            doing, why, hint="the snapshot is inconsistent: take another backup and prove it"
-        )
-    return keyring
+    if keyring is not None:
+        return keyring
+    if decrypt_keyring(barrier.keyring, root_key, aes, barrier.prefix) is None:
+        raise RecordsUnreadableError(doing, "the keys are right, but its keyring fails its authentication")
+    raise SealUnsupportedError(doing, "its keyring has an unknown format", hint=_UNKNOWN_HINT)

@@ -4,25 +4,35 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from enum import StrEnum
+from itertools import groupby
+from operator import itemgetter
 from typing import Any, NamedTuple
 
-from bao_backup.core.barrier.keyring import Keyrings
-from bao_backup.core.barrier.kv import (
-    METADATA,
-    SALT,
-    VersionState,
-    read_data,
-    read_metadata,
-    read_version,
-    version_path,
-)
-from bao_backup.core.barrier.mounts import Mount
-from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, SnapshotSource, read_until
-from bao_backup.flows.barrier.secrets import is_below, read_records
+import msgspec
 
-_ENGINE = re.compile(rb"(?:namespaces/[0-9a-f-]{36}/)?logical/[0-9a-f-]{36}/")
+from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.keyring import Keyrings
+from bao_backup.core.barrier.kv import METADATA, SALT, VERSIONS, Stock, VersionState, read_data, version_path
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.recovery.policies import INTERNAL_POLICIES
+from bao_backup.flows.barrier.entries import read_until
+from bao_backup.flows.barrier.secrets import (
+    is_below,
+    read_mounts,
+    read_policy_value,
+    read_secret_metadata,
+    read_value,
+)
+from bao_backup.flows.barrier.spill import Repeatable, Sorter
+from bao_backup.flows.catalog.source import SnapshotSource
+
+_ENGINE = re.compile(rb"(?:namespaces/[0-9a-f-]{36}/)?(?:logical/[0-9a-f-]{36}|sys/policy)/")
+#: The first storage path after all engines and policies.
+_BEHIND_POLICIES = b"sys/policy0"
+#: The parts of a difference while it is sorted.
+_SUMMARIES, _OLD_VALUE, _NEW_VALUE = b"s", b"o", b"n"
 
 
 class Change(StrEnum):
@@ -31,6 +41,8 @@ class Change(StrEnum):
     ADDED = "added"
     REMOVED = "removed"
     CHANGED = "changed"
+    #: The same secret under another path: its engine was moved.
+    MOVED = "moved"
 
 
 class SecretSummary(NamedTuple):
@@ -42,10 +54,27 @@ class SecretSummary(NamedTuple):
     name: str
     #: 0 for an engine without versions.
     version: int
-    #: Equal secrets have equal digests.
-    digest: bytes
+    #: Equal secrets have equal digests. None if the record cannot be read.
+    digest: bytes | None
     #: The current version. None for an engine without versions.
     state: VersionState | None = None
+
+    @property
+    def path(self) -> str:
+        """Its path with namespace and engine."""
+        return self.mount.full_path + self.name
+
+    def is_below(self, folder: str) -> bool:
+        """Whether it is below a path, which may be written with or without its namespace."""
+        return is_below(self.path, folder) or is_below(self.mount.path + self.name, folder)
+
+
+class CurrentValue(NamedTuple):
+    """The current value of a secret."""
+
+    stock: Stock
+    #: Empty unless values were asked for.
+    fields: dict[str, Any]
 
 
 class Difference(NamedTuple):
@@ -54,76 +83,200 @@ class Difference(NamedTuple):
     change: Change
     old: SecretSummary | None
     new: SecretSummary | None
+    old_value: CurrentValue = CurrentValue(Stock.MISSING, {})
+    new_value: CurrentValue = CurrentValue(Stock.MISSING, {})
+
+    @property
+    def secret(self) -> SecretSummary:
+        """The secret as it was last seen."""
+        found = self.new or self.old
+        assert found is not None  # noqa: S101 - a difference has at least one side
+        return found
+
+    @property
+    def order(self) -> bytes:
+        """The sort key: namespace and path. A path of a replaced engine is first removed, then added."""
+        secret = self.secret
+        return f"{secret.mount.namespace}\0{secret.path}\0{self.new is not None:d}".encode() + secret.place
+
+
+_DIFFERENCE = msgspec.msgpack.Decoder(tuple[Change, SecretSummary | None, SecretSummary | None])
+_VALUE = msgspec.msgpack.Decoder(tuple[Stock, bytes])
 
 
 class ComparedBackup:
-    """One side of a comparison."""
+    """One side of a comparison.
 
-    def __init__(self, source: SnapshotSource, keyrings: Keyrings, mounts: Sequence[Mount]) -> None:
+    Attributes:
+        mounts: all engines of its open namespaces.
+        compared: its KV engines and its policies, by their folders.
+        gaps: what could not be read so far.
+    """
+
+    def __init__(self, source: SnapshotSource, keyrings: Keyrings) -> None:
         self._source = source
+        self.gaps = Gaps()
+        found = read_mounts(source, keyrings, everywhere=True, gaps=self.gaps)
+        self.mounts = found.mounts
+        self._lacks_mounts = bool(self.gaps.damaged or self.gaps.wrapped or self.gaps.unknown)
         self._keyrings = keyrings
-        self._mounts = {_engine(mount.folder): mount for mount in mounts if mount.is_kv}
+        self.aes = keyrings.aes
+        engines = (*(mount for mount in self.mounts if mount.is_kv), *found.policy_mounts)
+        self.compared = {mount.engine_folder: mount for mount in engines}
         #: Folder of a versioned engine -> its salt, once it was read.
         self._salts: dict[bytes, bytes] = {}
 
-    def summaries(self, below: str) -> Iterator[SecretSummary]:
-        """Every secret of the KV engines whose path, with the engine's, is below `below`."""
+    def may_hide(self, mount: Mount) -> bool:
+        """Whether it may have this engine of the other backup where it cannot be read."""
+        unknown = self._lacks_mounts and mount.engine_folder not in self.compared
+        return unknown or mount.namespace.startswith(tuple(self.gaps.closed))
+
+    def summaries(self) -> Iterator[SecretSummary]:
+        """Every secret of the KV engines, and every policy."""
         engine, mount = b"", None
-        for path, value in read_until(self._source, BEHIND_NAMESPACES):
+        for path, value in read_until(self._source, _BEHIND_POLICIES):
             if not engine or not path.startswith(engine):
                 engine = _engine(path)
-                mount = self._mounts.get(engine)
+                mount = self.compared.get(engine)
             summary = None if mount is None else self._summarise(mount, path, value)
-            if summary is not None and is_below(summary.mount.path + summary.name, below):
+            if summary is not None:
                 yield summary
 
-    def read_values(self, secrets: Sequence[SecretSummary]) -> Mapping[bytes, dict[str, Any]]:
-        """The current values of these secrets by storage path, without those that have none."""
-        places = {self._value_path(secret): secret for secret in secrets}
-        values = {}
-        for path, text in read_records(self._source, self._keyrings, set(places)).items():
-            secret = places[path]
-            data = read_version(text) if secret.version else read_data(text)
-            if data is not None:
-                values[secret.place] = data
-        return values
+    def read_values(self, wanted: Sorter, *, keep: bool) -> Iterator[tuple[bytes, bytes]]:
+        """For each storage path in `wanted` that has a record: its label there, and the encoded value.
+
+        Without `keep`, the value only says whether it can be read.
+        """
+        if not len(wanted):
+            return
+        records, path, value = read_until(self._source, _BEHIND_POLICIES), b"", b""
+        for place, label in wanted:
+            while path < place:
+                path, value = next(records, (_BEHIND_POLICIES, b""))
+            if path == place:
+                data = self._read_value(path, value)
+                fields = msgspec.json.encode(data) if keep and data else b"{}"
+                yield label, msgspec.msgpack.encode((Stock.of(data), fields))
+
+    def _read_value(self, path: bytes, value: bytes) -> dict[str, Any] | None:
+        mount = self.compared[_engine(path)]
+        if mount.is_policies:
+            return read_policy_value(self._keyrings, (path, value), Gaps())
+        versioned = mount.unversioned_name(path) is None
+        return read_value(self._keyrings, (path, value), Gaps(), versioned=versioned)
 
     def _summarise(self, mount: Mount, path: bytes, value: bytes) -> SecretSummary | None:
-        name = path[len(mount.folder) :]
-        if mount.version == 1:
-            text = self._keyrings.decrypt(path, value)
-            digest = hashlib.sha256(text or b"").digest()
-            return SecretSummary(path, mount, name.decode("utf-8", "replace"), 0, digest)
-        if name == SALT:
-            self._salts[mount.folder] = self._keyrings.decrypt(path, value) or b""
-        text = self._keyrings.decrypt(path, value) if name.startswith(METADATA) else None
-        metadata = None if text is None else read_metadata(text)
-        if text is None or metadata is None:
-            return None
-        digest = hashlib.sha256(text).digest()
-        return SecretSummary(path, mount, metadata.name, metadata.current, digest, metadata.find(0))
+        name = mount.unversioned_name(path)
+        if name is not None and mount.is_policies:
+            if name in INTERNAL_POLICIES:
+                return None
+            # Its record has the time of the last write, too.
+            fields = read_policy_value(self._keyrings, (path, value), self.gaps)
+            digest = None if fields is None else hashlib.sha256(msgspec.json.encode(fields)).digest()
+            return SecretSummary(path, mount, name, 0, digest)
+        if name is not None:
+            text = self.gaps.decrypt(self._keyrings, path, value)
+            return SecretSummary(
+                path, mount, name, 0, None if text is None else hashlib.sha256(text).digest()
+            )
+        place = path.removeprefix(mount.folder)
+        if place.startswith(METADATA):
+            metadata = read_secret_metadata(self._keyrings, path, value, self.gaps)
+            if metadata is None:
+                return SecretSummary(path, mount, "", 0, None)
+            digest = hashlib.sha256(self._keyrings.decrypt(path, value) or b"").digest()
+            return SecretSummary(path, mount, metadata.name, metadata.current, digest, metadata.find(0))
+        if place == SALT:
+            self._salts[mount.folder] = self.gaps.decrypt(self._keyrings, path, value) or b""
+        elif place.startswith(VERSIONS):  # equal metadata does not show that the values can be read
+            self.gaps.decrypt(self._keyrings, path, value)
+        return None
 
-    def _value_path(self, secret: SecretSummary) -> bytes:
-        if not secret.version:
+    def value_path(self, secret: SecretSummary) -> bytes:
+        """The storage path of a secret's current value. Its engine must have been read."""
+        if secret.mount.unversioned_name(secret.place) is not None:
             return secret.place
         folder = secret.mount.folder
         return folder + version_path(self._salts.get(folder, b""), secret.name, secret.version)
 
 
-def compare_secrets(old: ComparedBackup, new: ComparedBackup, below: str = "") -> Iterator[Difference]:
-    """Yield the secrets that were added, removed or changed. Holds one secret of each backup at a time."""
-    before, after = old.summaries(below), new.summaries(below)
+class Comparison(NamedTuple):
+    """The secrets below a path that differ between two backups."""
+
+    differences: Repeatable[Difference]
+    #: The number of secrets below the path that were compared.
+    compared: int
+
+
+def compare_secrets(
+    old: ComparedBackup, new: ComparedBackup, below: str = "", *, values: bool = False
+) -> Comparison:
+    """Compare the secrets that are below a path in at least one backup, in bounded memory.
+
+    A secret is left out if one backup cannot read it, its engine or its namespace. The gaps count those.
+    """
+    found, compared = Sorter(old.aes), 0
+    for before, after in _pairs(old.summaries(), new.summaries()):
+        sides = [side for side in (before, after) if side is not None]
+        if any(side.digest is None or old.may_hide(side.mount) or new.may_hide(side.mount) for side in sides):
+            continue
+        if any(side.is_below(below) for side in sides):
+            compared += 1
+            if (change := _change(before, after)) is not None:
+                encoded = msgspec.msgpack.encode((change, before, after))
+                found.add(Difference(change, before, after).order, _SUMMARIES + encoded)
+    _add_values(found, old, new, keep=values)
+    return Comparison(Repeatable(lambda: _differences(found)), compared)
+
+
+def _add_values(found: Sorter, old: ComparedBackup, new: ComparedBackup, *, keep: bool) -> None:
+    """Add the current values. Without `keep`, only whether the new ones of versioned engines can be read."""
+    of_old, of_new = Sorter(old.aes), Sorter(new.aes)
+    for order, encoded in found:
+        _, before, after = _DIFFERENCE.decode(encoded[1:])
+        if before is not None and keep:
+            of_old.add(old.value_path(before), order)
+        if after is not None and (keep or after.state is not None):
+            of_new.add(new.value_path(after), order)
+    for part, backup, wanted in ((_OLD_VALUE, old, of_old), (_NEW_VALUE, new, of_new)):
+        for order, value in backup.read_values(wanted, keep=keep):
+            found.add(order, part + value)
+
+
+def _differences(found: Sorter) -> Iterator[Difference]:
+    for _, same in groupby(found, itemgetter(0)):
+        parts = {part[:1]: part[1:] for _, part in same}
+        values = (_decode_value(parts.get(side)) for side in (_OLD_VALUE, _NEW_VALUE))
+        yield Difference(*_DIFFERENCE.decode(parts[_SUMMARIES]), *values)
+
+
+def _decode_value(encoded: bytes | None) -> CurrentValue:
+    stock, fields = _VALUE.decode(encoded) if encoded else (Stock.MISSING, b"{}")
+    return CurrentValue(stock, read_data(fields) or {})
+
+
+def _change(before: SecretSummary | None, after: SecretSummary | None) -> Change | None:
+    if before is None or after is None:
+        return Change.ADDED if before is None else Change.REMOVED
+    if before.digest != after.digest:
+        return Change.CHANGED
+    return Change.MOVED if before.path != after.path else None
+
+
+def _pairs(
+    before: Iterator[SecretSummary], after: Iterator[SecretSummary]
+) -> Iterator[tuple[SecretSummary | None, SecretSummary | None]]:
+    """The secrets of both backups, paired by storage path. Holds one secret of each at a time."""
     left, right = next(before, None), next(after, None)
     while left is not None or right is not None:
         if right is None or (left is not None and left.place < right.place):
-            yield Difference(Change.REMOVED, left, None)
+            yield left, None
             left = next(before, None)
         elif left is None or right.place < left.place:
-            yield Difference(Change.ADDED, None, right)
+            yield None, right
             right = next(after, None)
         else:
-            if left.digest != right.digest:
-                yield Difference(Change.CHANGED, left, right)
+            yield left, right
             left, right = next(before, None), next(after, None)
 
 

@@ -2,34 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Callable, Iterator
 
+from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.entries import Entry, EntryReader
+from bao_backup.core.snapshot.entries import Entry, EntryReader, Span, SpanReader
 from bao_backup.core.snapshot.reader import INPUT_SIZE, ArchiveReader
-from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.catalog.read import Readable, about_stored
-from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.catalog.reading import read_chunks, unknown_format, verify_listed
+from bao_backup.flows.catalog.source import SnapshotSource
 
 #: The first storage path after all namespaces.
 BEHIND_NAMESPACES = b"namespaces0"
 
 
-class SnapshotSource(NamedTuple):
-    """A stored snapshot that can be read several times."""
-
-    store: Readable
-    #: The object as it was found. A changed object is refused.
-    stored: Stored
-    context: RunContext
-
-
 class SnapshotReading:
     """One reading of a snapshot. Yields its records in batches, in constant memory.
 
-    The snapshot is verified at the end of the iteration, which raises ArchiveError for an invalid one. After
-    an early stop, nothing is verified.
+    The snapshot is verified at the end of the iteration, which raises as `read_chunks`. After an
+    early stop, nothing is verified.
     """
 
     def __init__(self, source: SnapshotSource, *, counted: bool = False) -> None:
@@ -41,18 +31,14 @@ class SnapshotReading:
 
     def __iter__(self) -> Iterator[list[Entry]]:
         """The batches, in the order of storage paths."""
-        store, stored, context = self._source
-        with about_stored(store, stored.key):
-            for chunk in store.get(stored.key, etag=stored.etag):
-                context.cancellation.raise_if_cancelled()
-                # In small pieces: data may expand by a factor of a thousand.
-                for start in range(0, len(chunk), INPUT_SIZE):
-                    self._archive.feed(chunk[start : start + INPUT_SIZE])
-                    batch, self._batch = self._batch, []
-                    yield batch
-                context.reporter.progress(self._archive.size, stored.size)
+        # In small pieces: data may expand by a factor of a thousand.
+        for _ in read_chunks(self._source, self._archive, piece=INPUT_SIZE):
+            batch, self._batch = self._batch, []
+            yield batch
+        try:
             self._records.finish()
-            self._archive.finish()
+        except ArchiveError as error:
+            raise unknown_format(self._source, error) from error
 
     @property
     def contents(self) -> Contents:
@@ -75,3 +61,30 @@ def read_until(source: SnapshotSource, end: bytes) -> Iterator[Entry]:
             if entry[0] >= end:
                 return
             yield entry
+
+
+def skim(source: SnapshotSource, wanted: Callable[[bytes, bytes], bool]) -> Iterator[list[Entry]]:
+    """Read and verify a whole snapshot, and yield only some batches of records. Raises as `read_chunks`.
+
+    `wanted` gets the first and the last storage path of a batch, after the batch before it was taken.
+    """
+    reader = SpanReader()
+
+    def take(piece: bytes) -> None:
+        reader.feed(piece)
+
+    for _ in read_chunks(source, ArchiveReader(on_state=take, counted=False), piece=INPUT_SIZE):
+        spans, reader.spans = reader.spans, []
+        yield from (_parse(source, span) for span in spans if wanted(span.first, span.last))
+    try:
+        reader.finish()
+    except ArchiveError as error:
+        raise unknown_format(source, error) from error
+
+
+def _parse(source: SnapshotSource, span: Span) -> list[Entry]:
+    try:
+        return span.entries()
+    except ArchiveError as error:
+        verify_listed(source)
+        raise unknown_format(source, error) from error

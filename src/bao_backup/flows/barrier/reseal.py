@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from types import MappingProxyType
 from typing import NamedTuple
 
 from bao_backup import __version__
 from bao_backup.core.barrier.reseal import ShamirSeal, with_replaced
+from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.evidence import ResealedBackup
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, BackupName, backup_key, receipt_key
+from bao_backup.core.catalog.opened import OpenedRecords
 from bao_backup.core.catalog.receipt import (
     Receipt,
     Verification,
@@ -19,18 +22,20 @@ from bao_backup.core.catalog.receipt import (
     identity_of,
 )
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.keys import KeysRefusedError, RecordsUnreadableError
+from bao_backup.core.errors.keys import KeysRefusedError, SealUnsupportedError
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError
 from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import build_archive
-from bao_backup.flows.barrier.entries import SnapshotReading, SnapshotSource
-from bao_backup.flows.barrier.prove import ProvenBackup, prove
+from bao_backup.core.text import count_in_words
+from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.attestations import attest
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.pipeline import Proven, transfer
+from bao_backup.flows.transfer.pipeline import Proven, transfer_with_restarts
 from bao_backup.ports import Store
 
 #: Encrypted values cannot be compressed. Since OpenBao 2.6, servers do not compress snapshots either.
@@ -43,19 +48,30 @@ class ResealedArchive(NamedTuple):
     key: str
     original: Contents
     chunks: Iterator[bytes]
+    #: What the keys opened of the backup.
+    records: OpenedRecords
 
 
 def reseal(
-    source: SnapshotSource, unsealed: Unsealed, seal: ShamirSeal, without: Collection[bytes] = ()
+    source: SnapshotSource,
+    unsealed: Unsealed,
+    seal: ShamirSeal,
+    changed: Mapping[bytes, bytes | None] = MappingProxyType({}),
 ) -> ResealedArchive:
     """Verify the backup, and return its copy with the new seal. The copy reads the backup twice more.
 
-    `without`: storage paths of records that the copy leaves out.
+    `changed`: storage path -> its value in the copy, or None to leave the record out.
 
-    Raises ArchiveForgedError or RecordsUnreadableError, since a copy would hide these problems.
+    Raises ArchiveForgedError or RecordsUnreadableError, since a copy would hide these problems, and
+    SealUnsupportedError if the copy would still need the former seal. Unknown records are copied unchanged.
     """
-    original = prove_all(source, unsealed).contents
-    return ResealedArchive(source.stored.key, original, _copy(source, unsealed, seal, original.meta, without))
+    proven = prove_all(source, unsealed)
+    if proven.records.seal_wrapped:
+        count = count_in_words(proven.records.seal_wrapped, "record")
+        why = f"Vault Enterprise has wrapped {count} with the seal, and seal wrap is not supported"
+        raise SealUnsupportedError(f"give {source.stored.key} a new seal", why, hint=SEAL_WRAP_HINT)
+    chunks = _copy(source, unsealed, seal, proven.contents.meta, changed)
+    return ResealedArchive(source.stored.key, proven.contents, chunks, proven.records)
 
 
 def _copy(
@@ -63,14 +79,14 @@ def _copy(
     unsealed: Unsealed,
     seal: ShamirSeal,
     meta: SnapshotMeta,
-    without: Collection[bytes],
+    changed: Mapping[bytes, bytes | None],
 ) -> Iterator[bytes]:
     text = unsealed.seal_key.decrypt(unsealed.barrier.blobs)
     if text is None:
         raise KeysRefusedError(f"open {source.stored.key}", "the seal's key does not open it any more")
     replaced = {
         **seal.replace_records(unsealed.barrier, text, unsealed.keyrings.root),
-        **dict.fromkeys(without),
+        **changed,
     }
 
     def records() -> Iterator[Entry]:
@@ -92,9 +108,7 @@ def _copy(
 def prove_all(source: SnapshotSource, unsealed: Unsealed) -> ProvenBackup:
     """Decrypt the whole backup. Raises RecordsUnreadableError if some records cannot be decrypted."""
     proven = prove(source, unsealed, counted=True)
-    if proven.records.unreadable:
-        why = f"{proven.records.unreadable} of its records should open, and do not"
-        raise RecordsUnreadableError(f"open all of {source.stored.key}", why)
+    raise_if_unreadable(source, proven.records)
     return proven
 
 
@@ -113,11 +127,16 @@ def store_copy(
     statement beside the copy names the original.
     """
     key = backup_key(prefix, backup.taken, backup.id, BREAK_GLASS_KIND)
+    copies: list[ResealedArchive] = []
+
+    def read() -> Proven:
+        copies.append(make_copy())
+        return _with_contents(copies[-1].chunks)
+
     try:
         store.head(key)
     except ObjectNotFoundError:
-        copy = make_copy()
-        transfer(store, key, _with_contents(copy.chunks), context.cancellation)
+        transfer_with_restarts(store, key, read, context)
     else:
         hint = "delete that copy and its receipt first, if its keys are lost"
         raise ObjectExistsError(f"write {store.location}/{key}", "this backup was resealed before", hint=hint)
@@ -126,6 +145,7 @@ def store_copy(
     except BaoBackupError:
         store.delete(key)
         raise
+    copy = copies[-1]
     namespace, cluster = prefix.split("/")[-2:]
     tool = f"bao-backup {__version__}"
     resealed = ResealedBackup(

@@ -5,9 +5,10 @@ Only mounts, namespaces and names are kept in memory. Other data needs another r
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator
+from typing import Any
 
+from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.kv import (
     METADATA,
@@ -21,69 +22,71 @@ from bao_backup.core.barrier.kv import (
     version_path,
 )
 from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
+from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT, namespace_prefix
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
+from bao_backup.core.recovery.policies import read_policy
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, SnapshotSource, read_until
+from bao_backup.flows.barrier.damage import raise_if_damaged
+from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, read_until
+from bao_backup.flows.catalog.source import SnapshotSource
 
 #: The first storage path after the mounts of the root namespace.
 _BEHIND_ROOT = b"logical/"
 
 
-class ListedSecret(NamedTuple):
-    """A name in an engine."""
+def read_mounts(
+    source: SnapshotSource, keyrings: Keyrings, *, everywhere: bool, gaps: Gaps | None = None
+) -> MountCollector:
+    """The mounts of the root namespace, or of all open namespaces. The latter reads most of the backup.
 
-    name: str
-    #: None for an engine without versions.
-    metadata: SecretMetadata | None = None
+    `gaps` gets the closed namespaces, and the mounts that cannot be read.
+    """
+    records = read_until(source, BEHIND_NAMESPACES if everywhere else _BEHIND_ROOT)
+    return collect_mounts(records, keyrings, gaps or Gaps())
 
 
-def read_mounts(source: SnapshotSource, keyrings: Keyrings, *, everywhere: bool) -> MountCollector:
-    """The mounts of the root namespace, or of all open namespaces. The latter reads most of the backup."""
+def collect_mounts(records: Iterable[Entry], keyrings: Keyrings, gaps: Gaps) -> MountCollector:
+    """The mounts that these records describe. See `read_mounts`."""
     collector = MountCollector()
-    for path, value in read_until(source, BEHIND_NAMESPACES if everywhere else _BEHIND_ROOT):
-        text = keyrings.decrypt(path, value) if collector.wants(path) else None
-        if text is not None:
-            collector.take(path, text)
+    opened, failed = {b""}, list[Entry]()
+    for path, value in records:
+        if collector.wants(path):
+            text = keyrings.decrypt(path, value)
+            if text is None:
+                failed.append((path, value))
+            else:
+                opened.add(namespace_prefix(path))
+                gaps.unknown += collector.take(path, text)
+    names = {prefix: name for name, prefix in collector.namespaces.items()}
+    for path, value in failed:
+        prefix = namespace_prefix(path)
+        if prefix in opened:
+            gaps.add(path, value)
+        elif prefix in names:
+            gaps.closed.add(names[prefix])
     return collector
 
 
 def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mount, str]:
-    """The engine that a path is in, and the rest of the path. Raises SecretNotInBackupError."""
-    here = [mount for mount in collector.mounts if mount.namespace == namespace]
-    found = [mount for mount in here if f"{path.rstrip('/')}/".startswith(mount.path)]
+    """The engine that a path is in, and the rest of the path. Raises SecretNotInBackupError.
+
+    As with servers, the path may begin with namespaces below `namespace`.
+    """
+    doing, whole = f"find the engine of {path}", namespace + path.lstrip("/")
+    if namespace not in collector.namespaces:
+        why = f"there is no namespace {namespace}, or its keys were not given"
+        raise SecretNotInBackupError(doing, why, hint="bao-backup secrets list shows all namespaces")
+    mounts = (*collector.mounts, *collector.auth_mounts, *collector.policy_mounts)
+    found = [mount for mount in mounts if f"{whole.rstrip('/')}/".startswith(mount.full_path)]
     if not found:
-        doing = f"find the engine of {path}"
-        if namespace not in collector.namespaces:
-            why = f"there is no namespace {namespace}, or its keys were not given"
-            raise SecretNotInBackupError(doing, why, hint="bao-backup secrets list shows all namespaces")
-        names = ", ".join(mount.path for mount in here if mount.is_kv) or "none"
-        raise SecretNotInBackupError(doing, f"nothing is mounted there; KV engines: {names}")
-    mount = max(found, key=lambda mount: len(mount.path))
-    return mount, path[len(mount.path) :]
-
-
-def list_secrets(
-    source: SnapshotSource, keyrings: Keyrings, mount: Mount, below: str
-) -> Iterator[ListedSecret]:
-    """The names below a path of a KV engine, in the order of the backup."""
-    folder = mount.folder if mount.version == 1 else mount.folder + METADATA
-    for path, value in read_folder(source, folder):
-        if mount.version == 1:
-            listed = ListedSecret(path[len(folder) :].decode("utf-8", "replace"))
-        else:
-            text = keyrings.decrypt(path, value)
-            metadata = None if text is None else read_metadata(text)
-            if metadata is None:
-                continue
-            listed = ListedSecret(metadata.name, metadata)
-        if is_below(listed.name, below):
-            yield listed
-
-
-def list_entries(source: SnapshotSource, mount: Mount) -> Iterator[str]:
-    """The storage entries of any engine, by their keys."""
-    for path, _ in read_folder(source, mount.folder):
-        yield path[len(mount.folder) :].decode("utf-8", "backslashreplace")
+        inner = max((name for name in collector.namespaces if f"{whole}/".startswith(name)), key=len)
+        what, others = "KV engines", [mount for mount in mounts if mount.is_kv]
+        if f"{whole}/".startswith(f"{inner}auth/"):
+            what, others = "auth methods", list(collector.auth_mounts)
+        names = ", ".join(mount.path for mount in others if mount.namespace == inner)
+        raise SecretNotInBackupError(doing, f"nothing is mounted there; {what}: {names or 'none'}")
+    mount = max(found, key=lambda mount: len(mount.full_path))
+    return mount, whole[len(mount.full_path) :]
 
 
 def is_below(name: str, folder: str) -> bool:
@@ -94,81 +97,132 @@ def is_below(name: str, folder: str) -> bool:
 def read_secret(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int = 0
 ) -> Secret:
-    """One secret of a KV engine. `version` 0 means the current one.
+    """One secret of a KV engine, or a policy. `version` 0 means the current one.
 
-    Raises SecretNotInBackupError, and SealUnsupportedError if the seal also encrypts the engine's values.
+    Raises SecretNotInBackupError, and the errors of `raise_for_gaps` if the secret may be in a gap.
     """
-    try:
-        return _read_secret(source, keyrings, mount, name, version)
-    except SecretNotInBackupError:
-        if not mount.seal_wrap:
-            raise
-        why = "Vault Enterprise's seal wrap may encrypt its values once more, and only a server opens that"
-        raise SealUnsupportedError(f"read {mount.path}{name}", why) from None
+    doing, gaps = f"read {mount.path}{name}", Gaps()
+    if mount.version == 1 and version > 1:
+        raise SecretNotInBackupError(doing, "the engine keeps no versions", hint="leave out the version")
+    if mount.is_policies:
+        name = name.lower()  # as servers do
+    metadata, state, record = _find_value(source, keyrings, mount, name, version, gaps)
+    if record is not None:
+        gaps = Gaps()  # the gaps of other secrets do not concern this one
+    data = None
+    if record is not None and mount.is_policies:
+        data = read_policy_value(keyrings, record, gaps)
+    elif record is not None:
+        data = read_value(keyrings, record, gaps, versioned=metadata is not None)
+    if data is not None:
+        return Secret(data, state, metadata.settings if metadata else None)
+    if metadata is None or (state is not None and not state.destroyed):
+        raise_for_gaps(source, gaps, doing)
+    raise _missing(doing, mount, name, metadata, version)
 
 
-def _read_secret(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int) -> Secret:
-    doing = f"read {mount.path}{name}"
-    if mount.version == 1:
-        if version > 1:
-            raise SecretNotInBackupError(doing, "the engine keeps no versions", hint="leave out the version")
-        found = read_records(source, keyrings, {mount.folder + name.encode()})
-        data = read_data(next(iter(found.values()), b""))
-        if data is None:
-            raise SecretNotInBackupError(doing, "there is no such secret")
-        return Secret(data)
-    metadata, state, text = _read_versioned(source, keyrings, mount, name, version)
+def _missing(
+    doing: str, mount: Mount, name: str, metadata: SecretMetadata | None, version: int
+) -> SecretNotInBackupError:
+    if metadata is None:
+        of_api = mount.version == 2 and name.startswith(("data/", "metadata/"))
+        other = "bao-backup secrets history finds a backup that has it; secrets list shows this one"
+        hint = f"write the path as for kv get: {mount.path}{name.partition('/')[2]}" if of_api else other
+        kind = "policy" if mount.is_policies else "secret"
+        return SecretNotInBackupError(doing, f"there is no such {kind}", hint=hint)
+    state = metadata.find(version)
     if state is None:
         kept = ", ".join(str(each.version) for each in metadata.versions)
-        raise SecretNotInBackupError(
-            doing, f"there is no version {version or metadata.current}; kept: {kept}"
-        )
-    data = None if text is None else read_version(text)
-    if data is None:
-        why = f"version {state.version} was destroyed" if state.destroyed else "its value is missing"
-        raise SecretNotInBackupError(
-            doing, why, hint="--version N reads another; an older backup may have it"
-        )
-    return Secret(data, state, metadata.custom)
+        why = f"there is no version {version or metadata.current}; kept: {kept}"
+        return SecretNotInBackupError(doing, why if kept else "it has metadata, but no version")
+    why = f"version {state.version} was destroyed" if state.destroyed else "its value is missing"
+    return SecretNotInBackupError(doing, why, hint="--version N reads another; an older backup may have it")
 
 
-def _read_versioned(
-    source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int
-) -> tuple[SecretMetadata, VersionState | None, bytes | None]:
+def _find_value(
+    source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int, gaps: Gaps
+) -> tuple[SecretMetadata | None, VersionState | None, Entry | None]:
     """Metadata, state and record of a version, in one reading. They are stored in this order."""
     metadata: SecretMetadata | None = None
     state: VersionState | None = None
-    value_path = b""
-    for path, value in read_folder(source, mount.folder):
-        name_there = path[len(mount.folder) :]
-        if metadata is None and name_there.startswith(METADATA):
-            text = keyrings.decrypt(path, value)
-            found = None if text is None else read_metadata(text)
+    unversioned: Entry | None = None
+    own_path, value_path = mount.engine_folder + name.encode(), b""
+    for path, value in read_folder(source, mount.engine_folder):
+        if path == value_path:
+            return metadata, state, (path, value)
+        if path == own_path and version <= 1 and mount.unversioned_name(path) is not None:
+            unversioned = path, value
+        if mount.version == 1:
+            if path >= own_path:
+                break
+        elif metadata is None and path.startswith(mount.folder + METADATA):
+            found = read_secret_metadata(keyrings, path, value, gaps)
             metadata = found if found is not None and found.name == name else None
             state = metadata.find(version) if metadata else None
-        elif name_there == SALT:
-            if metadata is None or state is None:
-                break
-            salt = keyrings.decrypt(path, value) or b""
-            value_path = version_path(salt, name, state.version)
-        elif value_path and name_there == value_path and metadata is not None:
-            return metadata, state, keyrings.decrypt(path, value)
-    if metadata is None:
-        raise SecretNotInBackupError(f"read {mount.path}{name}", "there is no such secret")
-    return metadata, state, None
+        elif path == mount.folder + SALT and state is not None:
+            salt = gaps.decrypt(keyrings, path, value) or b""
+            value_path = mount.folder + version_path(salt, name, state.version)
+    return metadata, state, None if metadata else unversioned
 
 
-def read_records(source: SnapshotSource, keyrings: Keyrings, paths: set[bytes]) -> Mapping[bytes, bytes]:
-    """The decrypted values at these storage paths. Missing ones are left out."""
-    found: dict[bytes, bytes] = {}
-    if not paths:
-        return found
-    for path, value in read_until(source, max(paths) + b"\0"):
-        if path in paths:
-            text = keyrings.decrypt(path, value)
-            if text is not None:
-                found[path] = decompress(text)
-    return found
+def read_secret_metadata(keyrings: Keyrings, path: bytes, value: bytes, gaps: Gaps) -> SecretMetadata | None:
+    """The metadata in a record below `metadata/`. If there is none, `gaps` counts the record."""
+    text = gaps.decrypt(keyrings, path, value)
+    metadata = None if text is None else read_metadata(text)
+    gaps.unknown += text is not None and metadata is None
+    return metadata
+
+
+def read_value(keyrings: Keyrings, record: Entry, gaps: Gaps, *, versioned: bool) -> dict[str, Any] | None:
+    """The fields of the secret in a record. If there are none, `gaps` counts the record."""
+    text = gaps.decrypt(keyrings, *record)
+    if text is None:
+        return None
+    data = read_version(text) if versioned else read_data(decompress(text))
+    gaps.unknown += data is None
+    return data
+
+
+def read_policy_value(keyrings: Keyrings, record: Entry, gaps: Gaps) -> dict[str, Any] | None:
+    """The fields of the policy in a record. If there are none, `gaps` counts the record."""
+    text = gaps.decrypt(keyrings, *record)
+    data = None if text is None else read_policy(text)
+    gaps.unknown += text is not None and data is None
+    return data
+
+
+def read_entry(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> bytes:
+    """One decrypted storage entry of any engine. Raises as `read_secret`."""
+    doing, gaps = f"read {mount.path}{name}", Gaps()
+    for path, value in read_records(source, {mount.folder + name.encode()}):
+        text = gaps.decrypt(keyrings, path, value)
+        if text is not None:
+            return decompress(text)
+    raise_for_gaps(source, gaps, doing)
+    hint = "bao-backup secrets list --raw shows all entries of the engine"
+    raise SecretNotInBackupError(doing, "there is no such storage entry", hint=hint)
+
+
+def raise_for_gaps(source: SnapshotSource, gaps: Gaps, doing: str) -> None:
+    """Raise an error if something that was not found may be in a record that cannot be read.
+
+    Raises SealUnsupportedError, and the errors of `confirm_damage`.
+    """
+    raise_if_damaged(source, gaps)
+    if gaps.wrapped:
+        why = "Vault Enterprise has wrapped its records with the seal, and seal wrap is not supported"
+        raise SealUnsupportedError(doing, why, hint=SEAL_WRAP_HINT)
+    if gaps.unknown:
+        hint = "check the path; a newer bao-backup may know the form, and a server can restore the backup"
+        raise SealUnsupportedError(
+            doing, "it is in no record of a known form, and there are others", hint=hint
+        )
+
+
+def read_records(source: SnapshotSource, paths: set[bytes]) -> Iterator[Entry]:
+    """The records at these storage paths. The backup is read up to the last of them."""
+    if paths:
+        yield from (entry for entry in read_until(source, max(paths) + b"\0") if entry[0] in paths)
 
 
 def read_folder(source: SnapshotSource, folder: bytes) -> Iterator[Entry]:

@@ -2,24 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from bao_backup.core.barrier.aes_gcm import AesGcm
-from bao_backup.core.barrier.keyring import Keyring, Keyrings
+from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring, Keyrings
 from bao_backup.core.barrier.mounts import MountCollector
-from bao_backup.core.barrier.sealed import BarrierCollector, SealedBarrier, open_barrier
-from bao_backup.core.errors.keys import KeysRefusedError, SecretNotInBackupError
-from bao_backup.core.snapshot.inventory import SEAL_KEY
-from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, SnapshotSource, read_until
+from bao_backup.core.barrier.sealed import BarrierCollector, SealedBarrier, check_supported, open_barrier
+from bao_backup.core.catalog.opened import KeyCheck
+from bao_backup.core.errors.keys import KeysRefusedError, RecordsUnreadableError, SecretNotInBackupError
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
+from bao_backup.flows.barrier.damage import confirm_damage
+from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, read_until
+from bao_backup.flows.catalog.reading import unless_damaged
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.ports import SealKey
 
-#: Returns the key for a seal. It may ask people, who must know which seal it is.
-FindSealKey = Callable[[SealedBarrier], SealKey]
+#: Returns the key for a seal, or None if it has none that fits. It may ask people, who must know the seal.
+FindSealKey = Callable[[SealedBarrier], SealKey | None]
 #: All records of a barrier are stored before this path.
 _BEHIND = b"core/shamir-kek"
+
+
+class OpenNamespace(NamedTuple):
+    """A sealable namespace that its keys opened."""
+
+    #: With the decrypted configuration of its seal.
+    barrier: SealedBarrier
+    seal_key: SealKey
+    keyring: Keyring
 
 
 class Unsealed:
@@ -29,6 +43,10 @@ class Unsealed:
         self.barrier = barrier
         self.seal_key = seal_key
         self.keyrings = keyrings
+        #: By path, such as "team/a/". Parents come first.
+        self.namespaces: dict[str, OpenNamespace] = {}
+        #: The result for each given key, where a seal has several.
+        self.key_checks: tuple[KeyCheck, ...] = ()
 
 
 def read_barrier(source: SnapshotSource) -> SealedBarrier:
@@ -36,12 +54,8 @@ def read_barrier(source: SnapshotSource) -> SealedBarrier:
     collector = BarrierCollector()
     for path, value in read_until(source, _BEHIND):
         collector.take(path, value)
-    barrier = collector.root
-    if not barrier.is_whole:
-        why = "it has no root key or no keyring"
-        hint = "its server was not initialised, or is of an unknown version"
-        raise KeysRefusedError(f"open {source.stored.key}", why, hint=hint)
-    return barrier
+    check_supported(collector.root, f"open {source.stored.key}")
+    return collector.root
 
 
 def unseal(
@@ -52,28 +66,55 @@ def unseal(
 ) -> Unsealed:
     """Open the root namespace's barrier, and those of sealable `namespaces`, by their paths.
 
-    Raises KeysRefusedError for wrong keys, SecretNotInBackupError for an unknown namespace.
+    A namespace that the backup does not have is passed over: see `check_namespaces`. Raises KeysRefusedError
+    for wrong keys, SealUnsupportedError, and the errors of `confirm_damage` for a damaged keyring.
     """
     barrier = read_barrier(source)
-    seal_key = find_seal_key(barrier)
-    keyrings = [_open(source, barrier, seal_key, aes)]
+    seal_key, keyring = _open(source, barrier, find_seal_key, aes, "its root key")
+    keyrings, opened = [keyring], {}
     # Parents first: the data about their children is behind their barrier.
     for path in sorted(namespaces, key=lambda path: path.count("/")):
         child = _read_namespace(source, Keyrings(keyrings), path)
-        keyrings.append(_open(source, child, namespaces[path](child), aes))
-    return Unsealed(barrier, seal_key, Keyrings(keyrings))
+        if child is not None:
+            key, keyring = _open(
+                source, child, namespaces[path], aes, f"the root key of the namespace {path}"
+            )
+            keyrings.append(keyring)
+            opened[path] = OpenNamespace(child, key, keyring)
+    unsealed = Unsealed(barrier, seal_key, Keyrings(keyrings))
+    unsealed.namespaces = opened
+    return unsealed
 
 
-def _open(source: SnapshotSource, barrier: SealedBarrier, seal_key: SealKey, aes: AesGcm) -> Keyring:
-    text = seal_key.decrypt(barrier.blobs)
-    if text is None:
-        where = "the root key of the namespace" if barrier.prefix else "its root key"
-        raise KeysRefusedError(f"open {source.stored.key}", f"these keys do not open {where}")
-    return open_barrier(barrier, text, aes)
+def check_namespaces(
+    sources: Sequence[SnapshotSource], opened: Sequence[Unsealed], namespaces: Iterable[str]
+) -> None:
+    """Raise SecretNotInBackupError if keys were given for a namespace that none of the backups has."""
+    for path in namespaces:
+        if not any(path in each.namespaces for each in opened):
+            why = "there is no such namespace with a seal of its own, or its parent's keys were not given"
+            hint = "without --namespace-keys, bao-backup secrets list names the sealed namespaces"
+            with unless_damaged(sources[-1], SecretNotInBackupError):
+                raise SecretNotInBackupError(f"open the namespace {path}", why, hint=hint)
 
 
-def _read_namespace(source: SnapshotSource, keyrings: Keyrings, path: str) -> SealedBarrier:
-    """The barrier of a sealable namespace, with the decrypted configuration of its seal."""
+def _open(
+    source: SnapshotSource, barrier: SealedBarrier, find_seal_key: FindSealKey, aes: AesGcm, what: str
+) -> tuple[SealKey, Keyring]:
+    seal_key = find_seal_key(barrier)
+    text = None if seal_key is None else seal_key.decrypt(barrier.blobs)
+    if seal_key is None or text is None:
+        raise KeysRefusedError(f"open {source.stored.key}", f"these keys do not open {what}")
+    try:
+        return seal_key, open_barrier(barrier, text, aes)
+    except RecordsUnreadableError as error:
+        prefix = barrier.prefix
+        records = {prefix + KEYRING_PATH: barrier.keyring, prefix + SEAL_BLOB_KEY: barrier.seal_blob}
+        raise confirm_damage(source, records, error.why) from None
+
+
+def _read_namespace(source: SnapshotSource, keyrings: Keyrings, path: str) -> SealedBarrier | None:
+    """The barrier of a sealable namespace, with the decrypted configuration of its seal. None without one."""
     barriers, mounts = BarrierCollector(), MountCollector()
     for place, value in read_until(source, BEHIND_NAMESPACES):
         barriers.take(place, value)
@@ -83,7 +124,7 @@ def _read_namespace(source: SnapshotSource, keyrings: Keyrings, path: str) -> Se
     prefix = mounts.namespaces.get(path)
     barrier = None if prefix is None else barriers.barriers.get(prefix)
     if prefix is None or barrier is None or not barrier.is_whole:
-        why = "there is no such namespace" if prefix is None else "it has no seal of its own"
-        raise SecretNotInBackupError(f"open the namespace {path}", why)
+        return None
+    check_supported(barrier, f"open the namespace {path}")
     config = keyrings.decrypt(prefix + SEAL_KEY, barrier.seal_config)
     return replace(barrier, seal_config=config or b"")

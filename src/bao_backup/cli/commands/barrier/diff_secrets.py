@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
 import click
 
 from bao_backup.cli.commands.barrier.text import value_text
+from bao_backup.cli.selection.secret import report_gaps
 from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.flows.barrier.compare import ComparedBackup, Difference, SecretSummary, compare_secrets
-from bao_backup.flows.barrier.secrets import read_mounts
-from bao_backup.terminal.output import output_option, print_json, print_table, write_out
+from bao_backup.flows.barrier.secrets import is_below
+from bao_backup.flows.barrier.spill import Repeatable
+from bao_backup.flows.catalog.reading import verify_listed
+from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
+from bao_backup.terminal.output import output_option, print_message
 
 EPILOG = """\b
 Examples:
@@ -21,8 +27,6 @@ Examples:
     2026-11-22T02-00-00Z-5c7ad90e.snap latest secret/app \\
     --unseal-keys keys.txt --values
 """
-#: For each difference: field -> its value before and after. None: that side does not have the field.
-ChangedFields = Sequence[Mapping[str, tuple[Any, Any]]]
 
 
 @click.command("diff", epilog=EPILOG)
@@ -33,101 +37,95 @@ ChangedFields = Sequence[Mapping[str, tuple[Any, Any]]]
 @click.argument("path", default="")
 @click.option("--values", is_flag=True, help="Also print the values of changed fields. They are secrets.")
 def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str, values: bool) -> None:
-    """Show which secrets were added, removed or changed from the backup OLD to NEW.
+    """Show which secrets were added, removed, changed or moved from the backup OLD to NEW.
 
     OLD and NEW are files, or keys in the store. Without --values, only names and versions are printed.
+    KV engines and ACL policies are compared.
     """
+    path = path.lstrip("/")
     with opening.open_all(old, new) as opened:
-        before, after = (
-            ComparedBackup(
-                each.source,
-                each.unsealed.keyrings,
-                read_mounts(each.source, each.unsealed.keyrings, everywhere=True).mounts,
-            )
-            for each in opened
-        )
-        differences = sorted(compare_secrets(before, after, path), key=path_order)
-        changed = changed_values(before, after, differences) if values else None
+        sides = [ComparedBackup(each.source, each.unsealed.keyrings) for each in opened]
+        differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
         now = opened[0].source.context.clock.now()
-    if output == "json":
-        print_json(differences_json(differences, changed, now))
-    else:
-        print_differences(differences, changed, now)
+        rows = Repeatable(lambda: (_row(each, now, values=values) for each in differences))
+        known = compared or not path or _has_kv_engine(sides, path)
+        with opened[0].reporter.aside():
+            if known and output == "json":
+                print_json_list(rows)
+            elif known:
+                print_long_table(("CHANGE", "PATH", "VERSION", "STATE"), rows, _cells)
+                write_lines(_field_lines(rows if values else ()))
+            _report_engines(sides[0].mounts, sides[1].mounts, path)
+        report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
+        if not known:
+            raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
+        for each in opened:
+            verify_listed(each.source)
 
 
-def changed_values(
-    old: ComparedBackup, new: ComparedBackup, differences: Sequence[Difference]
-) -> ChangedFields:
-    """The changed fields of each difference, with both values."""
-    before = old.read_values([each.old for each in differences if each.old is not None])
-    after = new.read_values([each.new for each in differences if each.new is not None])
-    return [_changed_fields(before, after, _either(each).place) for each in differences]
+def _has_kv_engine(sides: Sequence[ComparedBackup], path: str) -> bool:
+    """Whether the path names a KV engine, or a folder with some. These may be empty."""
+    mounts = (mount for side in sides for mount in side.compared.values())
+    return any(is_below(mount.full_path, path) or is_below(mount.path, path) for mount in mounts)
 
 
-def differences_json(
-    differences: Sequence[Difference], changed: ChangedFields | None, now: datetime
-) -> list[dict[str, Any]]:
-    """The differences as a list of objects, for JSON."""
-    rows = []
-    for number, each in enumerate(differences):
-        secret = _either(each)
-        row: dict[str, Any] = {
-            "change": each.change,
-            "namespace": secret.mount.namespace,
-            "path": secret.mount.path + secret.name,
-            "oldVersion": _version(each.old),
-            "newVersion": _version(each.new),
-            "newState": _state(each.new, now),
-        }
-        if changed is not None:
-            row["fields"] = {field: {"old": old, "new": new} for field, (old, new) in changed[number].items()}
-        rows.append(row)
-    return rows
+def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, Any]:
+    """A difference as it is printed in JSON. It has the changed fields with `values`."""
+    secret, new, value = difference.secret, difference.new, difference.new_value
+    versioned = new is not None and new.mount.unversioned_name(new.place) is None
+    row: dict[str, Any] = {
+        "change": difference.change,
+        "namespace": secret.mount.namespace,
+        "path": secret.mount.path + secret.name,
+        "oldVersion": _version(difference.old),
+        "newVersion": _version(new),
+        "newState": value.stock.describe(secret.state, now) if versioned else None,
+    }
+    if difference.old is not None and difference.old.path != secret.path:
+        row["oldNamespace"] = difference.old.mount.namespace
+        row["oldPath"] = difference.old.mount.path + difference.old.name
+    if values:
+        row["fields"] = _changed_fields(difference.old_value.fields, value.fields)
+    return row
 
 
-def print_differences(
-    differences: Sequence[Difference], changed: ChangedFields | None, now: datetime
-) -> None:
-    """Print a table of the differences, and below it the changed fields if they are wanted."""
-    rows = []
-    for each in differences:
-        secret = _either(each)
-        versions = (_version(each.old), _version(each.new))
-        shown = " to ".join(str(version) for version in versions if version) or "-"
-        path = secret.mount.namespace + secret.mount.path + secret.name
-        rows.append((each.change, path, shown, _state(each.new, now) or "-"))
-    print_table(("CHANGE", "PATH", "VERSION", "STATE"), rows)
-    for number, (_, path, _, _) in enumerate(rows if changed is not None else ()):
-        for field, (old, new) in changed[number].items() if changed else ():
-            write_out(f"\n{path} {field}\n- {value_text(old)}\n+ {value_text(new)}")
+def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
+    versions = " to ".join(str(row[side]) for side in ("oldVersion", "newVersion") if row[side])
+    moved = f"{row['oldNamespace']}{row['oldPath']} to " if "oldPath" in row else ""
+    return row["change"], moved + row["namespace"] + row["path"], versions or "-", row["newState"] or "-"
 
 
-def _changed_fields(
-    before: Mapping[bytes, dict[str, Any]], after: Mapping[bytes, dict[str, Any]], place: bytes
-) -> dict[str, tuple[Any, Any]]:
-    old, new = before.get(place, {}), after.get(place, {})
+def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+    for row in rows:
+        for field, sides in row["fields"].items():
+            old, new = value_text(sides["old"]), value_text(sides["new"])
+            yield f"\n{row['namespace']}{row['path']} {field}\n- {old}\n+ {new}"
+
+
+def _report_engines(old: Sequence[Mount], new: Sequence[Mount], path: str) -> None:
+    """Name the engines below the path that are not compared, and say if they came, went or moved."""
+    before, after = (
+        {mount.engine_folder: mount for mount in mounts if not mount.is_kv and not mount.is_built_in}
+        for mounts in (old, new)
+    )
+    names = []
+    for folder, mount in (before | after).items():
+        former = before[folder].full_path if folder in before else ""
+        if any(is_below(each, path) or is_below(path, each) for each in (mount.full_path, former) if each):
+            moved = f" (moved from {former})" if former != mount.full_path else ""
+            note = " (added)" if not former else " (removed)" if folder not in after else moved
+            names.append(mount.full_path + note)
+    if names:
+        print_message(f"not compared, because they are no KV engines: {', '.join(sorted(names))}")
+
+
+def _changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Field -> its value before and after. None: that side does not have the field."""
     return {
-        field: (old.get(field), new.get(field))
+        field: {"old": old.get(field), "new": new.get(field)}
         for field in sorted({*old, *new})
         if old.get(field) != new.get(field) or (field in old) != (field in new)
     }
-
-
-def path_order(difference: Difference) -> tuple[str, str]:
-    """The sort key of a difference: namespace and path."""
-    secret = _either(difference)
-    return secret.mount.namespace, secret.mount.path + secret.name
-
-
-def _either(difference: Difference) -> SecretSummary:
-    found = difference.new or difference.old
-    assert found is not None  # noqa: S101 - a difference has at least one side
-    return found
-
-
-def _state(secret: SecretSummary | None, now: datetime) -> str | None:
-    """Whether the current version is there, deleted or destroyed. None without versions."""
-    return secret.state.describe(now) if secret is not None and secret.state is not None else None
 
 
 def _version(secret: SecretSummary | None) -> int | None:

@@ -13,14 +13,16 @@ from bao_backup.cli.selection.secret import find_engine, namespace_option
 from bao_backup.cli.selection.snapshot import Opening, opening_options
 from bao_backup.core.barrier.kv import Secret
 from bao_backup.core.errors.keys import SecretNotInBackupError
-from bao_backup.flows.barrier.secrets import read_records, read_secret
-from bao_backup.terminal.output import output_option, print_json, print_message, write_out
+from bao_backup.flows.barrier.secrets import read_entry, read_secret
+from bao_backup.terminal.output import output_option, print_json, print_message, terminal_width, write_out
 
 EPILOG = """\b
 Examples:
   bao-backup secrets get ./vault.snap secret/app/db --unseal-keys -
   bao-backup secrets get --config clusters.yaml latest secret/app/db \\
     --unseal-keys keys.txt --version 3 --field password
+  bao-backup secrets get ./vault.snap sys/policies/acl/app \\
+    --unseal-keys keys.txt --field policy > app.hcl
 """
 
 
@@ -33,8 +35,12 @@ Examples:
 @click.option(
     "--version", type=click.IntRange(min=1), help="An older version. Only for engines with versions."
 )
-@click.option("--field", metavar="NAME", help="Print only the value of this field.")
-@click.option("--raw", is_flag=True, help="Print the storage entry at PATH. For engines other than KV.")
+@click.option(
+    "--field",
+    metavar="NAME",
+    help="Print only the value of this field; into a pipe or file, without a newline.",
+)
+@click.option("--raw", is_flag=True, help="Print the storage entry at PATH. For other engines and for auth/.")
 def get_command(
     *,
     opening: Opening,
@@ -46,23 +52,27 @@ def get_command(
     field: str | None,
     raw: bool,
 ) -> None:
-    """Print the secret at PATH, in the format of `kv get`."""
+    """Print the secret at PATH, in the format of `kv get`.
+
+    The path of a policy is sys/policies/acl/NAME.
+    """
     with opening.open(what) as opened:
         snapshot, keyrings = opened.source, opened.unsealed.keyrings
         mount, name = find_engine(opened, namespace, path, raw=raw)
         if raw:
-            storage_key = mount.folder + name.encode()
-            entry = read_records(snapshot, keyrings, {storage_key}).get(storage_key)
+            entry = read_entry(snapshot, keyrings, mount, name)
         else:
             secret = read_secret(snapshot, keyrings, mount, name, version or 0)
     if raw:
-        _print_entry(path, entry)
+        _print_entry(entry)
         return
     _warn_of_deleted(secret, snapshot.context.clock.now())
     if field is not None:
-        if field not in secret.data:
-            raise SecretNotInBackupError(f"read the field {field} of {path}", "the secret has no such field")
-        write_out(value_text(secret.data[field]))
+        if secret.data.get(field) is None:  # as `kv get`: a script would take "<nil>" for the value
+            why = "its value is null" if field in secret.data else "the secret has no such field"
+            raise SecretNotInBackupError(f"read the field {field} of {path}", why)
+        text = value_text(secret.data[field], rounded=secret.state is not None)
+        write_out(text.encode() if terminal_width() is None else text)
     elif output == "json":
         print_json(secret_json(secret))
     else:
@@ -74,11 +84,8 @@ def _warn_of_deleted(secret: Secret, now: datetime) -> None:
         print_message(f"warning: version {secret.state.version} was deleted at {secret.state.deletion_time}")
 
 
-def _print_entry(path: str, entry: bytes | None) -> None:
+def _print_entry(entry: bytes) -> None:
     """Print a storage entry as indented JSON. Other data is printed as base64."""
-    if entry is None:
-        hint = "bao-backup secrets list --raw shows all entries of the engine"
-        raise SecretNotInBackupError(f"read {path}", "there is no such storage entry", hint=hint)
     try:
         write_out(msgspec.json.format(entry, indent=2).decode())
     except (msgspec.MsgspecError, UnicodeDecodeError):

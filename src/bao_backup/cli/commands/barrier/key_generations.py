@@ -8,11 +8,12 @@ from bao_backup.cli.selection.target import SelectedBackups
 from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.catalog.opened import OpenedBackup
 from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.text import age_in_words, time_in_words
 from bao_backup.flows.catalog.key_proof import find_last_opening, judge_keys
 from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.terminal.output import print_json, print_table
+from bao_backup.terminal.output import print_json, print_message, print_table
 
 #: The digits of a generation that are printed. They are enough to distinguish generations.
 _DIGITS = 12
@@ -23,11 +24,11 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
     last = find_last_opening(selected.store, selected.backups(), selected.trusted)
     rows = []
     for backup in selection.of(selected.backups()):
-        inventory = (
-            read_receipt(selected.store, backup.key).inventory
-            if backup.proven
-            else Inventory(entries=0, size=0)
-        )
+        inventory = Inventory(entries=0, size=0)
+        try:
+            inventory = read_receipt(selected.store, backup.key).inventory if backup.proven else inventory
+        except ObjectArchivedError:
+            print_message(f"warning: the keys of {backup.key} are unknown: its receipt is archived")
         rows.append((backup, inventory))
     if output == "json":
         print_json(

@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime
 from typing import Any
 
 import click
 
-from bao_backup.cli.selection.secret import find_engine, namespace_option
-from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.cli.selection.secret import find_engine, namespace_option, report_gaps
+from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options
+from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.kv import Stock
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.flows.barrier.secrets import ListedSecret, list_entries, list_secrets, read_mounts
-from bao_backup.terminal.output import output_option, print_json, print_table
+from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.flows.barrier.listing import ListedSecret, list_entries, list_secrets
+from bao_backup.flows.barrier.secrets import read_mounts
+from bao_backup.flows.catalog.reading import verify_listed
+from bao_backup.terminal.long_output import print_json_list, print_long_table
+from bao_backup.terminal.output import output_option, print_json, print_message, print_table
 
 EPILOG = """\b
 Examples:
@@ -37,22 +44,36 @@ def list_command(
     namespace: str,
     raw: bool,
 ) -> None:
-    """List the secrets below PATH. Prints no value.
+    """List the secrets below PATH, or the policies in sys/policies/acl. Prints no value.
 
     Without PATH, list the engines: of the selected namespace, or else of all.
     """
     with opening.open(what) as opened:
-        snapshot, keyrings = opened.source, opened.unsealed.keyrings
-        if not path:
-            mounts = read_mounts(snapshot, keyrings, everywhere=True).mounts
-            _print_mounts([each for each in mounts if each.namespace.startswith(namespace)], output)
-            return
-        mount, below = find_engine(opened, namespace, path, raw=raw)
-        if raw:
-            found = [ListedSecret(name) for name in list_entries(snapshot, mount) if name.startswith(below)]
+        snapshot, keyrings, gaps = opened.source, opened.unsealed.keyrings, Gaps()
+        if path.strip("/"):
+            mount, below = find_engine(opened, namespace, path, raw=raw)
+            found = (list_entries if raw else list_secrets)(snapshot, keyrings, mount, below, gaps)
+            with opened.reporter.aside():
+                _print_secrets(mount, found, output, snapshot.context.clock.now())
+                if below and not found:
+                    print_message(f"warning: nothing was found below {path}; check the path")
         else:
-            found = sorted(list_secrets(snapshot, keyrings, mount, below), key=lambda each: each.name)
-    _print_secrets(mount, found, output, snapshot.context.clock.now())
+            mounts = _find_mounts(opened, namespace, gaps)
+            with opened.reporter.aside():
+                _print_mounts(mounts, output)
+        report_gaps([(opened, gaps)])
+        verify_listed(snapshot)
+
+
+def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps) -> list[Mount]:
+    """The engines of a namespace and of those below it. Raises SecretNotInBackupError."""
+    found = read_mounts(opened.source, opened.unsealed.keyrings, everywhere=True, gaps=gaps)
+    gaps.closed = {path for path in gaps.closed if path.startswith(namespace) or namespace.startswith(path)}
+    if namespace not in found.namespaces:
+        report_gaps([(opened, gaps)])
+        why = f"there is no namespace {namespace}, or its keys were not given"
+        raise SecretNotInBackupError("list the engines", why, hint="leave out --namespace to see all")
+    return [each for each in found.mounts if each.namespace.startswith(namespace)]
 
 
 def _print_mounts(mounts: list[Mount], output: str) -> None:
@@ -65,20 +86,19 @@ def _print_mounts(mounts: list[Mount], output: str) -> None:
     print_table(("NAMESPACE", "PATH", "ENGINE", "VERSION"), rows)
 
 
-def _print_secrets(mount: Mount, found: list[ListedSecret], output: str, now: datetime) -> None:
+def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now: datetime) -> None:
+    def row(listed: ListedSecret) -> tuple[str, ...]:
+        described = _describe(listed, now)
+        return mount.path + listed.name, str(described.get("version", "-")), described.get("state", "-")
+
     if output == "json":
-        print_json([{"path": mount.path + each.name, **_describe(each, now)} for each in found])
-        return
-    rows = []
-    for each in found:
-        described = _describe(each, now)
-        rows.append((mount.path + each.name, str(described.get("version", "-")), described.get("state", "-")))
-    print_table(("PATH", "VERSION", "STATE"), rows, right=("VERSION",))
+        print_json_list({"path": mount.path + each.name, **_describe(each, now)} for each in found)
+    else:
+        print_long_table(("PATH", "VERSION", "STATE"), found, row, right=("VERSION",))
 
 
 def _describe(listed: ListedSecret, now: datetime) -> dict[str, Any]:
-    """The current version of a secret, and whether it is deleted or destroyed."""
+    """The current version of a secret, and its state."""
     if listed.metadata is None:
-        return {}
-    state = listed.metadata.find(0)
-    return {"version": listed.metadata.current, "state": state.describe(now) if state else "there"}
+        return {} if listed.stock is Stock.THERE else {"state": listed.stock.value}
+    return {"version": listed.metadata.current, "state": listed.stock.describe(listed.metadata.find(0), now)}

@@ -8,14 +8,12 @@ import click
 
 from bao_backup import __version__
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.selection.snapshot import NamedSnapshot, Opening, opening_options, write_statement
+from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options, write_statement
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.opened import OpenedBackup
-from bao_backup.core.errors.keys import RecordsUnreadableError
-from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.text import count_in_words, size_in_words
-from bao_backup.flows.barrier.prove import ProvenBackup, prove
-from bao_backup.terminal.output import output_option, print_json, print_pairs
+from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
+from bao_backup.terminal.output import output_option, print_json, print_message, print_pairs
 
 EPILOG = """\b
 Examples:
@@ -34,34 +32,33 @@ Run it on a machine that you trust: its memory holds the keys meanwhile.
 def prove_command(*, opening: Opening, output: str, what: str) -> None:
     """Prove that your keys open a backup, and that its cluster made it.
 
-    The command decrypts every record, and prints none. FILE|KEY is a file on this machine, or a backup's key
-    (or "latest") in the store. For a backup in the store, the result is written beside the backup.
+    The command checks every given key, decrypts every record, and prints none. FILE|KEY is a file on this
+    machine, or a backup's key (or "latest") in the store. There, the result is written beside the backup.
     """
     with opening.open(what) as snapshot:
         proven = prove(snapshot.source, snapshot.unsealed)
-    named = snapshot.named
-    opened = _summarise(named, proven, snapshot.unsealed.barrier.seal, SystemClock().now())
-    write_statement(named, AttestationKind.OPENED, opened.sha256, opened)
-    if output == "json":
-        print_json(opened)
-    else:
-        _print(opened)
-    if not opened.succeeded:
-        count = count_in_words(opened.records.unreadable, "record")
-        raise RecordsUnreadableError(f"open all of {named.name}", f"{count} could not be decrypted")
+        opened = _summarise(snapshot, proven, SystemClock().now())
+        with snapshot.reporter.aside():
+            try:
+                write_statement(snapshot.named, AttestationKind.OPENED, opened.sha256, opened)
+                (print_json if output == "json" else _print)(opened)
+                for warning in opened.records.warnings:
+                    print_message(f"warning: {warning}")
+            finally:  # damage is recorded even if nobody reads the output
+                raise_if_unreadable(snapshot.source, proven.records)
 
 
-def _summarise(
-    snapshot: NamedSnapshot, proven: ProvenBackup, seal: Seal | None, now: datetime
-) -> OpenedBackup:
+def _summarise(snapshot: OpenSnapshot, proven: ProvenBackup, now: datetime) -> OpenedBackup:
+    seal = snapshot.unsealed.barrier.seal
     return OpenedBackup(
-        key=snapshot.stored.key,
+        key=snapshot.source.stored.key,
         size=proven.contents.size,
         sha256=proven.contents.sha256,
         time=now,
         key_generation=proven.key_generation,
         seal=seal.type if seal else "",
         records=proven.records,
+        keys=snapshot.unsealed.key_checks,
         tool=f"bao-backup {__version__}",
     )
 
@@ -75,11 +72,26 @@ def _print(opened: OpenedBackup) -> None:
             ("size", size_in_words(opened.size)),
             ("origin", "its cluster sealed these checksums"),
             ("key generation", opened.key_generation),
+            *(
+                (f"keys of {each.namespace}" if each.namespace else "keys", each.describe())
+                for each in opened.keys
+            ),
             ("records opened", f"{records.opened:,}"),
             ("plain by design", f"{records.plain:,}"),
             ("closed", f"{closed}: their keys were not given" if records.closed else ""),
+            ("not checked", f"{records.not_checked:,}" if records.not_checked else ""),
+            *((f"  {area.name}", f"{area.entries:,}") for area in records.not_checked_areas),
             ("unreadable", f"{records.unreadable:,}" if records.unreadable else ""),
             *((f"  in {area.name}", f"{area.entries:,}") for area in records.unreadable_areas),
-            ("verdict", "these keys open it" if opened.succeeded else "damaged"),
+            ("verdict", _verdict(opened)),
         )
     )
+
+
+def _verdict(opened: OpenedBackup) -> str:
+    if not opened.succeeded:
+        return "damaged"
+    wrong = sum(len(each.wrong) for each in opened.keys)
+    unchecked = opened.records.not_checked + opened.records.closed
+    verdict = f"it opens, but not with {wrong} of the given keys" if wrong else "these keys open it"
+    return f"{verdict}; {count_in_words(unchecked, 'record')} not checked" if unchecked else verdict

@@ -16,16 +16,16 @@ from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options
 from bao_backup.cli.selection.target import open_target
-from bao_backup.core.barrier.key_texts import combine_shares
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
+from bao_backup.core.barrier.shamir import combine
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.flows.barrier.entries import SnapshotSource
 from bao_backup.flows.barrier.prove import ProvenBackup
-from bao_backup.flows.barrier.reseal import prove_all, reseal, store_copy
+from bao_backup.flows.barrier.reseal import ResealedArchive, prove_all, reseal, store_copy
 from bao_backup.flows.barrier.unseal import unseal
-from bao_backup.terminal.output import print_message, write_out
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.terminal.output import output_option, print_message, print_result
 
 EPILOG = """\b
 Examples:
@@ -59,6 +59,7 @@ ProveCopy = Callable[[SnapshotSource], ProvenBackup]
     metavar="AGE|FILE",
     help="Encrypt a new key for this age recipient, or for the PGP key in this file. Once for each key.",
 )
+@output_option
 def reseal_command(
     *,
     opening: Opening,
@@ -68,6 +69,7 @@ def reseal_command(
     file: Path | None,
     into: str | None,
     recipients: tuple[str, ...],
+    output: str,
 ) -> None:
     """Copy a backup under a new Shamir seal, so that it does not depend on a key service.
 
@@ -80,7 +82,7 @@ def reseal_command(
         seal = ShamirSeal(scheme, secrets.token_bytes(scheme.random_size), aes)
 
         def prove_copy(copy: SnapshotSource) -> ProvenBackup:
-            key = LocalSealKey([combine_shares(seal.shares[-threshold:], threshold)], aes)
+            key = LocalSealKey([combine(seal.shares[-threshold:]) if threshold > 1 else seal.shares[0]], aes)
             return prove_all(copy, unseal(copy, lambda _barrier: key, aes))
 
         copy_location = (
@@ -90,8 +92,11 @@ def reseal_command(
         )
     print_message(f"{copy_location}: the new keys open it; they are printed once, and stored nowhere")
     keys = [b64encode(share).decode() for share in seal.shares]
-    for number, key in enumerate(encrypt_each(keys, recipients) if recipients else keys, 1):
-        write_out(f"Unseal Key {number}: {key}")
+    keys = encrypt_each(keys, recipients) if recipients else keys
+    # Both forms are those of `operator init`, which --unseal-keys reads.
+    fields = {"unseal_keys_b64": keys, "unseal_shares": shares, "unseal_threshold": threshold}
+    text = "\n".join(f"Unseal Key {number}: {key}" for number, key in enumerate(keys, 1))
+    print_result(output, text, {"copy": click.format_filename(copy_location), **fields})
 
 
 def _check(
@@ -114,10 +119,22 @@ def _check(
     return ShareScheme(shares=shares, threshold=threshold)
 
 
+def _reseal(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
+    """Prove the backup, warn of what the new keys will not cover, and return the copy."""
+    archive = reseal(opened.source, opened.unsealed, seal)
+    warnings = archive.records.warnings
+    if archive.records.closed_namespaces or opened.unsealed.namespaces:
+        warnings.append("sealed namespaces keep their own keys in the copy")
+    with opened.reporter.aside():
+        for warning in warnings:
+            print_message(f"warning: {warning}")
+    return archive
+
+
 def _write_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy) -> str:
     """Write the copy into a file. The file gets its name after the copy is proven."""
     with new_file(file, overwrite=False) as (out, temporary):
-        for chunk in reseal(opened.source, opened.unsealed, seal).chunks:
+        for chunk in _reseal(opened, seal).chunks:
             out.write(chunk)
         out.flush()
         copy = SnapshotFile(temporary)
@@ -137,7 +154,7 @@ def _store(url: str, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCo
     receipt = store_copy(
         target.store,
         prefix,
-        lambda: reseal(opened.source, opened.unsealed, seal),
+        lambda: _reseal(opened, seal),
         backup,
         prove_copy,
         opened.source.context,

@@ -6,6 +6,7 @@ import click
 
 from bao_backup.cli.commands.barrier.diff_secrets import diff_command
 from bao_backup.cli.commands.barrier.get_secret import get_command
+from bao_backup.cli.commands.barrier.history import history_command
 from bao_backup.cli.commands.barrier.list_secrets import list_command
 from bao_backup.cli.commands.barrier.restore_secret import restore_command
 
@@ -19,8 +20,8 @@ Examples:
 
 @click.group("secrets", epilog=EPILOG)
 def secrets_command() -> None:
-    """Read secrets of a backup with the unseal keys of its cluster. This needs no server."""
+    """Read or restore secrets of a backup, with the unseal keys. Reading needs no server."""
 
 
-for command in (list_command, get_command, diff_command, restore_command):
+for command in (list_command, get_command, diff_command, history_command, restore_command):
     secrets_command.add_command(command)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from decimal import Decimal
 from typing import Any
 
 import msgspec
@@ -15,6 +16,8 @@ _GAP = "    "
 
 def secret_text(mount: Mount, name: str, secret: Secret) -> str:
     """The whole secret: path, metadata if the engine has versions, and fields."""
+    if mount.is_policies:  # as `policy read`
+        return _without_controls(secret.data["policy"].replace("\r\n", "\n").strip())
     parts = []
     if secret.state is not None:
         state = secret.state
@@ -45,19 +48,28 @@ def secret_json(secret: Secret) -> dict[str, Any]:
     return {"data": {"data": secret.data, "metadata": metadata}}
 
 
-def value_text(value: Any) -> str:
-    """Format a value as Go does: true, <nil>, [a b], map[k:v]."""
+def value_text(value: Any, *, rounded: bool = False) -> str:
+    """Format a value as Go does: true, <nil>, [a b], map[k:v].
+
+    `rounded`: numbers as KV version 2 returns them, which passes them through a 64-bit float.
+    """
     if value is None:
         return "<nil>"
     if isinstance(value, bool):
         return "true" if value else "false"
-    if isinstance(value, msgspec.Raw):  # a fraction
-        return bytes(value).decode()
+    if isinstance(value, int | msgspec.Raw):  # Raw: a fraction
+        number = str(value) if isinstance(value, int) else bytes(value).decode()
+        return _float_text(float(number)) if rounded else number
     if isinstance(value, Mapping):
-        return f"map[{' '.join(f'{key}:{value_text(value[key])}' for key in sorted(value))}]"
+        return f"map[{' '.join(f'{key}:{value_text(value[key], rounded=rounded)}' for key in sorted(value))}]"
     if isinstance(value, Sequence) and not isinstance(value, str):
-        return f"[{' '.join(map(value_text, value))}]"
+        return f"[{' '.join(value_text(each, rounded=rounded) for each in value)}]"
     return str(value)
+
+
+def _float_text(number: float) -> str:
+    """As Go writes it in JSON: the fewest digits, and an exponent only for very large and small numbers."""
+    return format(Decimal(repr(number)).normalize(), "f" if not number or 1e-6 <= abs(number) < 1e21 else "e")
 
 
 def _table(title: str, rows: Mapping[str, Any]) -> str:

@@ -1,0 +1,51 @@
+"""What all folders of items in a running server have in common."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.recovery.plan import Right
+
+
+class ServerFolder:
+    """The base of a `Destination`.
+
+    Args:
+        session: the server.
+        engine: the path of the engine with its namespace, such as "team/secret/".
+        folder: what stands before each name in the engine, such as "app/".
+    """
+
+    def __init__(self, session: Session, engine: str, folder: str) -> None:
+        self._session = session
+        self._engine = engine
+        self._folder = folder
+
+    def path(self, name: str) -> str:
+        """The path of an item, as `kv get` takes it."""
+        return self._engine + self._folder + name
+
+    def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
+        """Those of these rights that the token does not have."""
+        return self._session.lacking(rights)
+
+    def _walk(self, top: str) -> Iterator[str]:
+        """The names below a folder of the API, relative to it."""
+        folders = [""]
+        while folders:
+            folder = folders.pop()
+            for key in self._session.list(top + folder):
+                if key.endswith("/"):
+                    folders.append(folder + key)
+                else:
+                    yield folder + key
+
+
+def digest_of(fields: Mapping[str, Any]) -> str:
+    """What shows a change of an item that has no versions."""
+    return hashlib.sha256(msgspec.json.encode(fields, order="sorted")).hexdigest()

@@ -1,0 +1,101 @@
+"""Folders of KV engines in a running server (https://openbao.org/api-docs/secret/kv/)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import msgspec
+
+from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
+from bao_backup.adapters.openbao.recovery.session import NO_SERVER, Session
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.recovery.item import Item, same_value
+from bao_backup.core.recovery.plan import Found, Presence, Right
+from bao_backup.core.recovery.versioned import Held, ServerMetadata, Write, compare, writes_of
+
+
+class PlainFolder(ServerFolder):
+    """A folder of KV version 1. It has neither check-and-set nor metadata."""
+
+    def names(self) -> Iterator[str]:
+        """The names of all secrets."""
+        return self._walk(self.path(""))
+
+    def look(self, item: Item) -> Found:
+        """Compare the values."""
+        data = self._session.read(self.path(item.name))
+        warning = "the metadata is not restored: KV version 1 has none" if item.settings else ""
+        if data is None:
+            return Found(Presence.MISSING, warning=warning)
+        presence = Presence.SAME if same_value(item.data, data) else Presence.DIFFERENT
+        return Found(presence, {"digest": digest_of(data)}, warning=warning)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """One right on the secret."""
+        return [Right(self.path(item.name), "update" if found.state else "create")]
+
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
+        """Send the value."""
+        return self._session.post(self.path(item.name), item.data)
+
+
+class VersionedFolder(ServerFolder):
+    """A folder of KV version 2. A value becomes a new version, with check-and-set.
+
+    Args:
+        session: the server.
+        engine: the path of the engine with its namespace.
+        folder: what stands before each name in the engine.
+        overwrite: whether metadata that the server has is replaced.
+        blind: write each value without comparing it, which needs no right to read it.
+    """
+
+    def __init__(self, session: Session, engine: str, folder: str, *, overwrite: bool, blind: bool) -> None:
+        super().__init__(session, engine, folder)
+        self._overwrite = overwrite
+        self._blind = blind
+
+    def names(self) -> Iterator[str]:
+        """The names of all secrets, also of deleted ones."""
+        return self._walk(self._api("metadata", ""))
+
+    def look(self, item: Item) -> Found:
+        """Compare the current version and the metadata."""
+        path = self._api("metadata", item.name)
+        answer = self._session.read(path)
+        try:
+            metadata = None if answer is None else msgspec.convert(answer, ServerMetadata)
+        except msgspec.ValidationError:
+            raise SecretNotWrittenError(f"read {path} at {self._session.address}", NO_SERVER) from None
+        held = self._held(item) if metadata and metadata.current_version else Held.NOTHING
+        return compare(item, metadata, held, overwrite=self._overwrite)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """The first write of a new secret creates it, and each other one is an update."""
+        return [
+            Right(self._api(write.part, item.name), "update" if number or found.state["exists"] else "create")
+            for number, write in enumerate(writes_of(item, found))
+        ]
+
+    def write(self, item: Item, found: Found) -> str:
+        """Send value and metadata."""
+        done: list[Write] = []
+        for write in writes_of(item, found):
+            if refusal := self._session.post(self._api(write.part, item.name), write.body):
+                has_value = any(each.part == "data" for each in done)
+                return f"its value is written, but not its metadata: {refusal}" if has_value else refusal
+            done.append(write)
+        return ""
+
+    def _held(self, item: Item) -> Held:
+        if self._blind:
+            return Held.OTHER
+        # The server's clock decides whether a version has expired.
+        answer: dict[str, Any] = self._session.read(self._api("data", item.name)) or {}
+        if answer.get("data") is None:
+            return Held.NOTHING
+        return Held.SAME if same_value(item.data, answer["data"], rounded=True) else Held.OTHER
+
+    def _api(self, part: str, name: str) -> str:
+        return f"{self._engine}{part}/{self._folder}{name}"

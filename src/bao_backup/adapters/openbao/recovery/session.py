@@ -1,0 +1,223 @@
+"""Many small calls to the leader, from several threads, over connections that stay open."""
+
+from __future__ import annotations
+
+import http.client
+import select
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext, suppress
+from typing import Any
+from urllib.parse import quote
+
+import msgspec
+
+from bao_backup.adapters.openbao.calls import Reply, Retries, ask_once, headers
+from bao_backup.adapters.openbao.connection import (
+    ServerAddress,
+    ServerConnection,
+    explain,
+    sleep,
+    tls_context,
+)
+from bao_backup.adapters.openbao.leader import find_leader, resolve
+from bao_backup.adapters.openbao.login import read_token
+from bao_backup.adapters.openbao.refusals import is_rate_limit, is_turned_away, is_unknown_token
+from bao_backup.core.barrier.kv import read_data
+from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.errors.restore import SecretWriteUnknownError
+from bao_backup.core.recovery.plan import CONFLICT, Right
+from bao_backup.core.server.connection import parse_address
+
+NO_SERVER = "the answer is not that of a server"
+#: The size limit of a response, in bytes: a large secret, or the names of a large folder.
+_ANSWER_LIMIT = 256 << 20
+#: Seconds for which an idle connection is used again. A write must not meet a proxy's idle timeout.
+_IDLE = 1.0
+#: Seconds for an answer. A write waits for Raft, and a listing for the disk.
+_PATIENCE = 60.0
+_CAPABILITIES = "sys/capabilities-self"
+
+
+class Session:
+    """The leader, and the token from a file. Paths are those of the API, with the namespace in front.
+
+    Attributes:
+        address: the leader's.
+        pause: waits for a rate limit. It may raise to end the call. Set it before the first call.
+    """
+
+    def __init__(self, settings: ServerAccess, token: str = "") -> None:
+        """A `token` takes the place of the one that the settings name."""
+        self._settings = settings
+        self.pause: Callable[[float, str], None] = sleep
+        self._context = tls_context(settings)
+        self._token = token or read_token(settings).value
+        leader = find_leader(settings.connection.endpoints, settings, self._context, resolve)
+        self.address = ServerAddress(parse_address(leader.address), leader.ip)
+        self._idle: deque[tuple[ServerConnection, float]] = deque()
+        #: After a rate limit, calls take turns. Otherwise the others would use up the quota while one waits.
+        self._limited = False
+        self._turn = threading.Lock()
+        #: The namespace in which the token may ask for its capabilities, once that is known.
+        self._home: str | None = None
+
+    def close(self) -> None:
+        """Close the open connections."""
+        while self._idle:
+            self._idle.pop()[0].close()
+
+    def read(self, path: str) -> dict[str, Any] | None:
+        """The data at a path. None if there is nothing. Raises SecretNotWrittenError."""
+        return self._get("read", path, "")
+
+    def list(self, path: str) -> Sequence[str]:
+        """The keys in a folder. Raises SecretNotWrittenError."""
+        keys = (self._get("list", path, "?list=true") or {}).get("keys") or ()
+        return [key for key in keys if isinstance(key, str)]
+
+    def post(self, path: str, body: Mapping[str, Any]) -> str:
+        """Send one write, once. Returns why the server refused this one, or "".
+
+        Raises SecretNotWrittenError if it takes no write now, and SecretWriteUnknownError if it is not known
+        whether it took this one.
+        """
+        doing = f"write {path} at {self.address}"
+        return self.judge(doing, path, self.call(doing, "POST", path, body))
+
+    def judge(self, doing: str, path: str, reply: Reply) -> str:
+        """What `post` makes of the answer to a write."""
+        if reply.status == 204 or (reply.status == 200 and "data" in reply.decode()):
+            return ""
+        if reply.status == 400:
+            return CONFLICT if "check-and-set" in reply.errors() else "the server refuses its content (400)"
+        if reply.status == 413 or (reply.status == 500 and "too large" in reply.errors()):
+            return "it is too large for the server"
+        sealed = reply.status == 503 and "sealed" in reply.errors()
+        if 300 <= reply.status < 500 or sealed or is_turned_away(reply):
+            raise self.refused(doing, reply, f"create and update on {path}")
+        # A proxy answered, or a leader failed while Raft may have taken the write.
+        raise SecretWriteUnknownError(
+            doing, NO_SERVER if reply.status < 300 else f"it answers {reply.status}"
+        )
+
+    def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
+        """Those of these rights that the token does not have. Raises SecretNotWrittenError."""
+        if not rights:
+            return []
+        doing = f"ask for the token's permissions at {self.address}"
+        paths = sorted({each.path for each in rights})
+        # A token may ask only in its own namespace, which is this path's or one above it.
+        above = [paths[0][: end + 1] for end, each in enumerate(paths[0]) if each == "/"]
+        refusals = []
+        for home in ["", *above] if self._home is None else [self._home]:
+            body = {"paths": [path.removeprefix(home) for path in paths]}
+            reply = self.call(doing, "POST", home + _CAPABILITIES, body, writes=False)
+            if reply.status == 200 and isinstance(granted := reply.decode().get("data"), dict):
+                self._home = home
+                # The server trims each path, and a name may end in a space.
+                held = {path: {*granted.get(path.removeprefix(home).strip(), ())} for path in paths}
+                return [right for right in rights if not {"root", right.capability} & held[right.path]]
+            refusals.append(reply)
+            if reply.status != 403:
+                break
+        raise self.refused(doing, refusals[0], f"update on {_CAPABILITIES}")
+
+    def call(
+        self,
+        doing: str,
+        method: str,
+        path: str,
+        body: Mapping[str, Any] | None = None,
+        *,
+        writes: bool = True,
+    ) -> Reply:
+        """Make one call. It is repeated only where the server has done nothing with it."""
+        return self._send(doing, method, f"/v1/{quote(path)}", body, writes=writes and method != "GET")
+
+    def refused(self, doing: str, reply: Reply, needed: str) -> SecretNotWrittenError:
+        """The error for a refused request. `needed` names the right that it takes."""
+        if is_unknown_token(reply):
+            why = "the token may not do that: it is unknown there, or has expired"
+            return SecretNotWrittenError(doing, why, hint="log in again")
+        if reply.status == 403:
+            why = f"the token may not do that: it needs {needed}"
+            return SecretNotWrittenError(doing, why, hint="secrets restore --help names all permissions")
+        known = {
+            200: NO_SERVER,
+            404: "there is no such engine or namespace",
+            429: "a rate limit has refused it for too long",
+            503: "the server or the namespace is sealed",
+        }
+        return SecretNotWrittenError(doing, known.get(reply.status, f"it answers {reply.status}"))
+
+    def _get(self, capability: str, path: str, query: str) -> dict[str, Any] | None:
+        doing = f"{capability} {path} at {self.address}"
+        reply = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
+        answer = read_data(reply.body) if reply.status in (200, 404) else None
+        if answer is not None and reply.status == 404 and not answer.get("errors"):
+            return None
+        if answer is None or reply.status != 200 or not isinstance(data := answer.get("data"), dict):
+            raise self.refused(doing, reply, f"{capability} on {path}")
+        return data
+
+    def _send(
+        self, doing: str, method: str, url: str, body: Mapping[str, Any] | None, *, writes: bool
+    ) -> Reply:
+        content = None if body is None else msgspec.json.encode(body)
+        connection, may_be_written = self._connection(), False
+        retries, begun = Retries(connection, method, url, self._token), time.monotonic()
+
+        def attempt() -> Reply:
+            nonlocal may_be_written
+            may_be_written = False
+            if connection.sock is None:
+                connection.connect()
+            connection.sock.settimeout(_PATIENCE)
+            may_be_written = writes
+            return ask_once(connection, method, url, content, headers(self._token), limit=_ANSWER_LIMIT)
+
+        try:
+            reply = None if self._limited else attempt()
+            if reply is not None and (is_rate_limit(reply) or is_turned_away(reply)):
+                self._limited = True
+            with self._turn if self._limited else nullcontext():
+                reply = reply or attempt()
+                while retries.wanted_after(reply) or self._waits_for_engine(reply, begun):
+                    reply = attempt()
+        except (OSError, http.client.HTTPException) as error:
+            seconds = self._settings.connect_seconds if connection.sock is None else _PATIENCE
+            connection.close()
+            failure = SecretWriteUnknownError if may_be_written else SecretNotWrittenError
+            raise failure(doing, explain(error, seconds)) from None
+        self._idle.append((connection, time.monotonic()))
+        return reply
+
+    def _waits_for_engine(self, reply: Reply, begun: float) -> bool:
+        """Wait if a KV engine of version 2 has just been enabled: it serves nothing for a moment."""
+        starts = reply.status == 400 and "from non-versioned to versioned" in reply.errors()
+        if not starts or time.monotonic() - begun > _PATIENCE:
+            return False
+        self.pause(_IDLE / 2, "the engine is not ready yet")
+        return True
+
+    def _connection(self) -> ServerConnection:
+        """The connection that was used last, or a new one. It may be closed."""
+        with suppress(IndexError):
+            connection, since = self._idle.pop()
+            if connection.sock is not None and (time.monotonic() - since > _IDLE or _has_ended(connection)):
+                connection.close()
+            return connection
+        connection = ServerConnection(self.address, self._settings, self._context)
+        connection.pause = self.pause
+        return connection
+
+
+def _has_ended(connection: ServerConnection) -> bool:
+    """Whether the other side has closed an idle connection."""
+    poll = select.poll()
+    poll.register(connection.sock, select.POLLIN)
+    return bool(poll.poll(0))

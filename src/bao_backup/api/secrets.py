@@ -1,0 +1,210 @@
+"""A backup that its keys have opened: its secrets and policies are listed, read, compared and restored."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from bao_backup.adapters.snapshot_file import SnapshotFile
+from bao_backup.api.drills import Keys, source_of
+from bao_backup.api.operation import OnProgress, operation
+from bao_backup.api.recovery import RestoreOrder, RestorePlan, prepare
+from bao_backup.api.server import Server
+from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
+from bao_backup.executor.browse import BackupServer, serve_backup
+from bao_backup.flows.barrier.compare import ComparedBackup, compare_secrets
+from bao_backup.flows.barrier.damage import raise_if_damaged
+from bao_backup.flows.barrier.engines import check_named, locate
+from bao_backup.flows.barrier.listing import ListedSecret, list_secrets
+from bao_backup.flows.barrier.secrets import read_secret
+from bao_backup.flows.barrier.spill import Repeatable
+from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
+from bao_backup.flows.catalog.source import SnapshotSource, open_source
+from bao_backup.flows.run_context import RunContext
+from bao_backup.terminal.progress import LogReporter
+
+
+@dataclass(frozen=True)
+class SecretEntry:
+    """A secret or a policy, without its value."""
+
+    #: With namespace and engine.
+    path: str
+    #: The current one. None without versions.
+    version: int | None
+    #: As `secrets list` prints it, such as "there" or "deleted".
+    state: str
+
+
+@dataclass(frozen=True)
+class SecretValue:
+    """A version of a secret, or a policy. Printing it shows no value."""
+
+    #: A policy has its rules in the field "policy".
+    data: dict[str, Any] = field(repr=False)
+    #: What is set of `custom_metadata`, `cas_required`, `max_versions`, `delete_version_after` (seconds).
+    metadata: dict[str, Any] = field(repr=False)
+    version: int | None
+    deleted: bool
+
+
+@dataclass(frozen=True)
+class SecretDifference:
+    """A secret or a policy that differs between two backups."""
+
+    #: "added", "removed", "changed" or "moved".
+    change: str
+    path: str
+
+
+class OpenBackup:
+    """Use `Catalogue.open_backup` or `open_snapshot` to get one. It holds the keys until it is freed.
+
+    A path is written as for `kv get`, and may begin with a namespace. A policy is sys/policies/acl/NAME.
+
+    Attributes:
+        warnings: what its operations have left out so far, such as sealed namespaces.
+    """
+
+    def __init__(
+        self, find: Callable[[RunContext], SnapshotSource], keys: Keys, progress: OnProgress | None
+    ) -> None:
+        self.warnings: list[str] = []
+        self._progress = progress
+        with operation(progress) as context:
+            self._source = find(context)
+            (self._unsealed,) = source_of(keys).unseal_all(
+                [self._source], context.cancellation, LogReporter(), self._warn
+            )
+        self._keyrings = self._unsealed.keyrings
+
+    def secrets(self, path: str) -> Iterable[SecretEntry]:
+        """What is below a path, sorted. The backup is verified, and the list need not fit into memory."""
+        with self._reading() as source:
+            (mount, below), gaps = self._locate(source, path), Gaps()
+            found = list_secrets(source, self._keyrings, mount, below, gaps)
+            self._finish(source, gaps)
+            now = source.context.clock.now()
+
+        def entry(each: ListedSecret) -> SecretEntry:
+            state = each.metadata.find(0) if each.metadata else None
+            version = each.metadata.current if each.metadata else None
+            return SecretEntry(mount.full_path + each.name, version, each.stock.describe(state, now))
+
+        return Repeatable(lambda: map(entry, found))
+
+    def get(self, path: str, *, version: int = 0) -> SecretValue:
+        """One secret or policy. `version` 0 is the current one."""
+        with self._reading() as source:
+            secret = read_secret(source, self._keyrings, *self._locate(source, path), version)
+            state, now = secret.state, source.context.clock.now()
+        data = msgspec.json.decode(msgspec.json.encode(secret.data))  # fractions become floats
+        deleted = state is not None and state.is_deleted(now)
+        return SecretValue(data, secret.settings, state.version if state else None, deleted)
+
+    def diff(self, newer: OpenBackup, path: str = "") -> Iterable[SecretDifference]:
+        """What differs below a path from this backup to a newer one."""
+        with self._reading() as source, newer._reading() as other:
+            old, new = ComparedBackup(source, self._keyrings), ComparedBackup(other, newer._keyrings)
+            differences, compared = compare_secrets(old, new, path.lstrip("/"))
+            self._finish(source, old.gaps)
+            self._finish(other, new.gaps)
+            if path.strip("/") and not compared:
+                raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
+        return Repeatable(
+            lambda: (SecretDifference(each.change.value, each.secret.path) for each in differences)
+        )
+
+    def plan_restore(
+        self,
+        path: str,
+        server: Server,
+        *,
+        recursive: bool = False,
+        overwrite: bool = False,
+        into: str = "",
+        version: int = 0,
+        server_binary: Path | None = None,
+    ) -> RestorePlan:
+        """What `restore` would write. Writes nothing."""
+        order = RestoreOrder(path, recursive, overwrite, into, version, server_binary)
+        with (
+            self._reading() as source,
+            prepare(source, self._unsealed, order, server, self._warn) as prepared,
+        ):
+            return prepared.plan
+
+    def restore(
+        self,
+        path: str,
+        server: Server,
+        *,
+        confirm: Callable[[RestorePlan], bool],
+        recursive: bool = False,
+        overwrite: bool = False,
+        into: str = "",
+        version: int = 0,
+        server_binary: Path | None = None,
+    ) -> RestorePlan:
+        """Write into a running server, as `secrets restore` with the options of these names.
+
+        Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
+        done, and raises BaoBackupError otherwise. The same call then goes on.
+        """
+        order = RestoreOrder(path, recursive, overwrite, into, version, server_binary)
+        with (
+            self._reading() as source,
+            prepare(source, self._unsealed, order, server, self._warn) as prepared,
+        ):
+            prepared.check_rights()
+            if confirm(prepared.plan) is not True:
+                raise ConfigurationError(
+                    f"restore {path}", "confirm did not return True", hint="nothing was written"
+                )
+            prepared.write()
+            return prepared.plan
+
+    @contextmanager
+    def browse(self, *, server_binary: Path | None = None) -> Iterator[BackupServer]:
+        """Serve the backup from a network-isolated throwaway server, until the block ends."""
+        with ExitStack() as stack:
+            with self._reading() as source:
+                server = stack.enter_context(serve_backup(source, self._unsealed, server_binary))
+            yield server
+
+    @contextmanager
+    def _reading(self) -> Iterator[SnapshotSource]:
+        with operation(self._progress) as context:
+            source = replace(self._source, context=context)
+            with unless_damaged(source, SecretNotInBackupError, SealUnsupportedError):
+                yield source
+
+    def _locate(self, source: SnapshotSource, path: str) -> tuple[Mount, str]:
+        mount, name = locate(source, self._keyrings, "", path, self._warn)
+        check_named(mount)
+        return mount, name
+
+    def _finish(self, source: SnapshotSource, gaps: Gaps) -> None:
+        for warning in gaps.warnings:
+            self._warn(f"{source.name}: {warning}")
+        raise_if_damaged(source, gaps)
+        verify_listed(source)
+
+    def _warn(self, message: str) -> None:
+        self.warnings.append(message.removeprefix("warning: "))
+
+
+def open_snapshot(file: Path, keys: Keys, *, progress: OnProgress | None = None) -> OpenBackup:
+    """Open a snapshot in a file with its keys. `progress` is for this and all later operations."""
+    snapshot = SnapshotFile(file)
+    return OpenBackup(
+        lambda context: open_source(snapshot, snapshot.head(str(file)), context), keys, progress
+    )

@@ -1,0 +1,106 @@
+"""Shows the plan of a restore of many items, asks, and says what was written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from msgspec.structs import astuple
+
+from bao_backup.cli.selection.snapshot import OpenSnapshot
+from bao_backup.core.errors.base import printable
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import Action
+from bao_backup.flows.recovery.many import ManyRestore
+from bao_backup.ports.recovery import Destination
+from bao_backup.terminal.confirm import ask, is_terminal
+from bao_backup.terminal.long_output import print_json_list, print_long_table
+from bao_backup.terminal.output import print_message, write_out
+
+
+@dataclass(frozen=True, kw_only=True)
+class RestoreOptions:
+    """What the command line says about a restore."""
+
+    #: The address of the leader.
+    server: str
+    overwrite: bool
+    dry_run: bool
+    yes: bool
+    output: str
+
+
+def restore_items(
+    opened: OpenSnapshot,
+    items: Iterable[Item],
+    destination: Destination,
+    options: RestoreOptions,
+    *,
+    whole_folder: bool = True,
+) -> None:
+    """Plan, show, confirm and write. `whole_folder`: also show what only the server has."""
+    restore = ManyRestore(destination, opened.unsealed.keyrings.aes, opened.source.context)
+    restore.plan(items, overwrite=options.overwrite, whole_folder=whole_folder)
+    with opened.reporter.aside():
+        _show_plan(restore, options)
+    try:
+        _carry_out(opened, restore, destination.path(""), options)
+    finally:
+        if options.output == "json":  # also after a failure: it says what was written
+            with opened.reporter.aside():
+                _print_document(restore, options)
+
+
+def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOptions) -> None:
+    """Raise ConfigurationError unless a person agrees, or --yes was given."""
+    doing = f"restore {what}"
+    if options.yes:
+        return
+    if not is_terminal():
+        raise ConfigurationError(doing, "there is no terminal to ask for confirmation", hint="use --yes")
+    with opened.reporter.aside():
+        if not ask(f"{question} (yes/no)", {"yes", "y"}, opened.source.context.cancellation):
+            raise ConfigurationError(doing, "it was not confirmed", hint="nothing was written")
+
+
+def _carry_out(opened: OpenSnapshot, restore: ManyRestore, path: str, options: RestoreOptions) -> None:
+    try:
+        restore.check_rights()
+    except SecretNotWrittenError as error:
+        if not options.dry_run:
+            raise
+        with opened.reporter.aside():
+            print_message(f"warning: the restore would fail: {error.why}")
+    if options.dry_run:
+        outcome = "nothing is written: this is a dry run"
+    else:
+        if restore.to_write:
+            confirm(opened, path, f"Write {restore.to_write:,} to {options.server}?", options)
+        restore.write()
+        outcome = f"{restore.written:,} restored" if restore.written else "nothing to restore"
+    if options.output != "json":
+        with opened.reporter.aside():
+            write_out(outcome)
+
+
+def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
+    if options.output != "json":
+        print_long_table(("ACTION", "PATH", "NOTE"), restore.steps, astuple, text="NOTE")
+    elif not (options.yes or options.dry_run):  # standard output is kept for the document
+        for step in restore.steps:
+            if step.action.writes:
+                print_message(printable(f"{step.action} {step.path}"))
+    counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
+    print_message(f"the plan: {counts}")
+    if changed := restore.counts[Action.CHANGED]:
+        print_message(
+            f"what is changed stays as it is at the server ({changed:,}); --overwrite restores it, too"
+        )
+
+
+def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:
+    head = {"server": options.server, "dryRun": options.dry_run, "counts": restore.counts}
+    head |= {"written": restore.written, "refused": restore.refused}
+    print_json_list(restore.steps, name="plan", before=head)

@@ -1,0 +1,93 @@
+"""Tells the form of a stored record without any key: behind the barrier, plain, seal-wrapped or unknown.
+
+Only a record in the barrier's form can be damaged. No list of plain records stays complete, so an unknown one
+is not checked.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
+from bao_backup.core.snapshot.protobuf import (
+    Fields,
+    NotProtobufError,
+    bytes_field,
+    number_field,
+    read_message,
+)
+from bao_backup.core.snapshot.seal_blob import MULTIPLE_HEADER
+
+#: What servers write to their storage past the barrier, with the files of their sources that do it.
+PLAIN_PATHS = frozenset(
+    {
+        # seal.go, seal_autoseal.go. The root key and the recovery key are encrypted by the seal.
+        SEAL_KEY,
+        SEAL_BLOB_KEY,
+        b"core/recovery-config",
+        b"core/recovery-key",
+        b"core/hsm/iv",
+        b"core/seal-gen-info",
+        b"core/seal-initialization-flag",
+        # rekey.go: after a rekey with -backup. The keys in them are encrypted with PGP.
+        b"core/unseal-keys-backup",
+        b"core/recovery-keys-backup",
+        # ha.go, init.go, command/server.go
+        b"core/lock",
+        b"core/initialize-lock",
+        b"core/migration",
+        # cluster.go, ui.go, raft_autopilot_delegate.go
+        b"core/cluster/local/name",
+        b"sys/uiconfig_plaintext",
+        b"autopilot/non-voters",
+    }
+)
+#: Parts of a large write that Raft has not applied yet (physical/raft/fsm.go).
+_CHUNKS = b"raftchunking/"
+#: Vault Enterprise appends this to a value that it passed through its seal (seal_util.go).
+_WRAPPED_CANARY = b"s"
+_MULTIPLE_SIZE = len(MULTIPLE_HEADER) + 4
+
+
+class Form(Enum):
+    """How a record is stored."""
+
+    #: Begins with the term of a key, and a known version of the barrier.
+    BARRIER = auto()
+    PLAIN = auto()
+    #: Encrypted once more, with the seal. Only Vault Enterprise does that.
+    SEAL_WRAPPED = auto()
+    UNKNOWN = auto()
+
+
+def form_of(name: bytes, value: bytes) -> Form:
+    """The form of a value. `name` is its storage path without the folder of its namespace."""
+    value = unwrap(value)
+    if value[:1] == b"\0" and any(value[1:4]) and value[4:5] in (b"\1", b"\2"):
+        return Form.BARRIER
+    if name in PLAIN_PATHS or name.startswith(_CHUNKS):
+        return Form.PLAIN
+    return Form.SEAL_WRAPPED if _read_wrapping(value) else Form.UNKNOWN
+
+
+def unwrap(value: bytes) -> bytes:
+    """The content of a seal wrap that is not encrypted. Any other value is returned unchanged."""
+    blobs = _read_wrapping(value)
+    # BlobInfo {1: cipher text, 4: whether it is encrypted, 5: key information}
+    if not blobs or any(number_field(blob, 4) or 5 in blob for blob in blobs):
+        return value
+    return bytes_field(blobs[0], 1)
+
+
+def _read_wrapping(value: bytes) -> list[Fields]:
+    """The blobs of a seal-wrapped value, one for each seal. Empty for other values."""
+    if not value.endswith(_WRAPPED_CANARY):
+        return []
+    try:
+        slots: list[int | bytes] = [value[:-1]]
+        if value.startswith(MULTIPLE_HEADER):
+            slots = read_message(value[_MULTIPLE_SIZE:-1]).get(2, [])
+        blobs = [read_message(slot) for slot in slots if isinstance(slot, bytes)]
+    except NotProtobufError:
+        return []
+    return [blob for blob in blobs if bytes_field(blob, 1)]

@@ -1,0 +1,65 @@
+"""One thing that can be restored by its name: a secret, a policy or a role."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from decimal import Decimal
+from typing import Any
+
+import msgspec
+
+
+class Item(msgspec.Struct, frozen=True, array_like=True):
+    """An item as the backup has it. Printing it shows no value."""
+
+    #: Below the folder that is restored.
+    name: str
+    #: The value, as the API takes it.
+    data: dict[str, Any] = {}
+    #: What belongs to it beside the value, by the API's names. Defaults are left out.
+    settings: dict[str, Any] = {}
+    #: When its version was written, as the server prints that. Empty without versions.
+    created: str = ""
+    #: Why it is not restored, such as "version 2 was deleted in the backup". Empty if it is alive.
+    absent: str = ""
+    #: Whether it was alive, but the backup's value cannot be read. `absent` says so.
+    unreadable: bool = False
+    #: For the plan, such as what cannot be restored of it.
+    note: str = ""
+
+    def __repr__(self) -> str:
+        """Only the name."""
+        return f"Item({self.name!r})"
+
+
+def differing(ours: Mapping[str, Any], theirs: Mapping[str, Any]) -> list[str]:
+    """The sorted names of the fields that differ, or that only one side has."""
+    shared = ours.keys() & theirs.keys()
+    return sorted(
+        name for name in {*ours, *theirs} if name not in shared or not same_value(ours[name], theirs[name])
+    )
+
+
+def same_value(ours: Any, theirs: Any, *, rounded: bool = False) -> bool:
+    """Whether two values from JSON are equal. Unlike in Python, true is not 1.
+
+    `rounded`: the server returns each number as a 64-bit float, as KV version 2 does.
+    """
+    if isinstance(ours, dict) and isinstance(theirs, dict):
+        return ours.keys() == theirs.keys() and all(
+            same_value(value, theirs[name], rounded=rounded) for name, value in ours.items()
+        )
+    if isinstance(ours, list) and isinstance(theirs, list):
+        return len(ours) == len(theirs) and all(
+            same_value(*pair, rounded=rounded) for pair in zip(ours, theirs, strict=True)
+        )
+    left, right = _number(ours), _number(theirs)
+    if left is not None and right is not None:
+        return float(left) == float(right) if rounded else left == right
+    return type(ours) is type(theirs) and bool(ours == theirs)
+
+
+def _number(value: Any) -> Decimal | None:
+    if isinstance(value, msgspec.Raw):  # a fraction, as it was written
+        return Decimal(bytes(value).decode())
+    return Decimal(str(value)) if type(value) in (int, float) else None

@@ -1,0 +1,80 @@
+"""Where a restore writes: at the path that the backup has, or at another one."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from bao_backup.core.barrier.mounts import POLICIES, Mount
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SecretNotInBackupError
+
+
+class Place(NamedTuple):
+    """A folder in a server, or one item in it. All paths begin at the root namespace."""
+
+    #: The namespace that is asked for the engine. The path may go on through namespaces below it.
+    namespace: str
+    #: With a slash at its end.
+    folder: str
+    #: Empty for the whole folder.
+    name: str = ""
+    #: The engine that it must be in. Empty: any KV engine.
+    engine: str = ""
+    #: What to do if the engine is not there.
+    hint: str = ""
+
+    @property
+    def path(self) -> str:
+        """The whole path."""
+        return self.folder + self.name
+
+    @property
+    def policies(self) -> str:
+        """The path of the policies that it is among. Empty for secrets."""
+        return self.engine if self.engine.endswith(POLICIES) else ""
+
+
+def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namespace: str = "") -> Place:
+    """The place for a secret or a folder of the backup. Raises ConfigurationError.
+
+    Args:
+        mount: its engine in the backup.
+        name: its path in that engine.
+        recursive: whether it is a folder.
+        into: another path. It is relative to `namespace`, unless it begins with a slash. For one secret, a
+            slash at its end keeps the secret's name.
+        namespace: the selected namespace.
+    """
+    if not recursive and (not name or name.endswith("/")):
+        raise SecretNotInBackupError(f"read {mount.path}{name}", "it names a folder", hint="use --recursive")
+    if into:
+        namespace = "" if into.startswith("/") else namespace
+        path, engine = namespace + into.removeprefix("/"), ""
+        _check(into)
+        if path.endswith("/") and not recursive:
+            path += name.rpartition("/")[2]
+        hint = "check the path of --into; bao secrets enable creates an engine"
+    else:
+        namespace, path, engine = mount.namespace, mount.full_path + name, mount.full_path
+        option = f" -namespace={namespace}" if namespace else ""
+        enable = f"bao secrets enable{option} -path={mount.path} -version={mount.version} kv"
+        hint = f"if it has moved, use --into; otherwise enable one: {enable}"
+    if recursive:
+        path = path.removesuffix("/") + "/"
+    if mount.is_policies:
+        before, found, rest = f"/{path}".partition(f"/{POLICIES}")
+        if not found:
+            why = f"a policy can only be restored below {POLICIES}"
+            raise ConfigurationError(f"restore into {into}", why, hint=f"write --into {POLICIES}NAME")
+        engine = f"{before}/{POLICIES}"[1:]
+        path = engine + rest.lower()  # as servers do
+    folder, slash, last = path.rpartition("/")
+    return Place(namespace, folder + slash, last, engine, hint)
+
+
+def _check(into: str) -> None:
+    if {"", ".", ".."} & set(into.removeprefix("/").removesuffix("/").split("/")):
+        why = "a part of the path is empty, or consists of dots"
+        raise ConfigurationError(
+            f"restore into {into}", why, hint="write the path as for kv put: ENGINE/FOLDER"
+        )

@@ -1,0 +1,85 @@
+"""The plan of a restore: what happens to each item, and why."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Any, NamedTuple
+
+import msgspec
+
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.values import Value
+
+#: Why an item is not written after all.
+CONFLICT = "somebody else wrote it meanwhile"
+
+
+class Presence(StrEnum):
+    """How the server's item compares with the backup's."""
+
+    #: It is not there, or it is deleted, or an earlier restore did not finish it.
+    MISSING = "missing"
+    SAME = "same"
+    DIFFERENT = "different"
+
+
+class Found(msgspec.Struct, frozen=True, array_like=True):
+    """What a server has under an item's name. An item is written only while this stays equal."""
+
+    presence: Presence
+    #: What its destination needs for the write and to notice a change, as JSON types: versions, digests.
+    state: dict[str, Any] = {}
+    #: For the plan, such as what differs. Never a value.
+    note: str = ""
+    #: What a write would not restore of the item.
+    warning: str = ""
+    #: Whether check-and-set notices every change that the write could undo.
+    guarded: bool = False
+
+
+class Right(NamedTuple):
+    """A capability that a token needs on a path of the API. The path begins with its namespace."""
+
+    path: str
+    capability: str
+
+    def __str__(self) -> str:
+        """Such as "create on secret/data/app"."""
+        return f"{self.capability} on {self.path}"
+
+
+class Action(StrEnum):
+    """What a restore does with one item."""
+
+    CREATE = "create"
+    OVERWRITE = "overwrite"
+    #: It differs, and stays as it is: overwriting was not asked for.
+    CHANGED = "changed"
+    UNCHANGED = "unchanged"
+    ONLY_ON_SERVER = "only on server"
+    #: It was deleted or destroyed in the backup.
+    NOT_ALIVE = "not alive"
+    UNREADABLE = "unreadable"
+
+    @property
+    def writes(self) -> bool:
+        """Whether the item is written."""
+        return self in (Action.CREATE, Action.OVERWRITE)
+
+
+class Step(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """One line of a plan. It holds no value."""
+
+    action: Action
+    #: At the server, with namespace and engine.
+    path: str
+    note: str = ""
+
+
+def decide(item: Item, found: Found | None, *, overwrite: bool) -> Action:
+    """The action for an item of the backup. The server is not asked about one that is absent."""
+    if item.absent or found is None:
+        return Action.UNREADABLE if item.unreadable else Action.NOT_ALIVE
+    if found.presence is Presence.DIFFERENT:
+        return Action.OVERWRITE if overwrite else Action.CHANGED
+    return Action.CREATE if found.presence is Presence.MISSING else Action.UNCHANGED

@@ -1,0 +1,61 @@
+"""Turns what a backup stores of a secret or a policy into an item, and decides whether it was alive."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+from bao_backup.core.barrier.kv import SecretMetadata, VersionState
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
+
+_NO_VALUE = "the backup has no readable value"
+
+
+def secret_item(
+    name: str, fields: dict[str, Any] | None, metadata: SecretMetadata | None, taken: datetime
+) -> Item:
+    """The current version of a secret. One that expired after the backup was `taken` is alive."""
+    state = metadata.find(0) if metadata else None
+    if metadata and not metadata.current:
+        return Item(name, absent="it had only metadata in the backup")
+    if state and (state.destroyed or state.is_deleted(taken)):
+        return Item(name, absent=f"version {state.version} was {state.describe(taken)} in the backup")
+    if fields is None:
+        return Item(name, absent=_NO_VALUE, unreadable=True)
+    return living_item(name, fields, metadata.settings if metadata else {}, state)
+
+
+def living_item(
+    name: str, fields: dict[str, Any], settings: dict[str, Any], state: VersionState | None
+) -> Item:
+    """A version of a secret that is to be restored, even if it was deleted."""
+    note = "only OpenBao keeps metadata_cas_required" if "metadata_cas_required" in settings else ""
+    return Item(name, fields, settings, state.created_time if state else "", note=note)
+
+
+def engine_settings(text: bytes) -> str:
+    """What is set in the decrypted configuration of a versioned engine, as `bao write` takes it."""
+    try:
+        fields = read_message(text)
+        lifetime = number_field(read_message(bytes_field(fields, 3)), 1)
+    except NotProtobufError:
+        return ""
+    settings = {
+        "max_versions": number_field(fields, 1),
+        "cas_required": number_field(fields, 2) and "true",
+        # A negative time forbids lifetimes. It is stored in two's complement.
+        "delete_version_after": lifetime and f"{-1 if lifetime >> 63 else lifetime}s",
+        "metadata_cas_required": number_field(fields, 400) and "true",
+    }
+    return " ".join(f"{name}={value}" for name, value in settings.items() if value)
+
+
+def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item:
+    """A policy. One that has expired by now stays away: its rights were meant to end."""
+    if fields is None:
+        return Item(name, absent=_NO_VALUE, unreadable=True)
+    if "expiration" in fields and datetime.fromisoformat(fields["expiration"]) <= now:
+        return Item(name, absent=f"it expired at {fields['expiration']}")
+    options = sorted(fields.keys() - {"policy"})
+    return Item(name, fields, note=f"only OpenBao keeps {', '.join(options)}" if options else "")

@@ -1,0 +1,174 @@
+"""Restores many items: a plan of all, then the rights for all, then the writes.
+
+A restore keeps no state. After any interruption, the next plan holds what is left.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from itertools import groupby, islice
+
+import msgspec
+
+from bao_backup.core.barrier.aes_gcm import AesGcm
+from bao_backup.core.errors.base import BaoBackupError, printable
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import Action, Found, Step, decide
+from bao_backup.core.text import count_in_words
+from bao_backup.flows.barrier.spill import Repeatable, Sorter
+from bao_backup.flows.recovery.one import write_unless_changed
+from bao_backup.flows.recovery.parallel import in_parallel
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports.recovery import Destination
+
+#: Rights in one question to the server.
+_RIGHTS_AT_ONCE = 500
+#: Rights that an error names.
+_NAMED = 3
+#: Items that are not written and that the result names. Each is reported, too.
+_KEPT = 1000
+#: Seconds between two messages on the progress.
+_REPORT_EVERY = 5.0
+_AGAIN = "the same command goes on, and writes nothing twice"
+
+
+class _Row(msgspec.Struct, array_like=True):
+    """A name of the backup in the plan."""
+
+    action: Action
+    note: str
+
+
+_WRITE = msgspec.json.Decoder(tuple[Item, Found], float_hook=msgspec.Raw)
+_ROW = msgspec.json.Decoder(_Row)
+
+
+class ManyRestore:
+    """One restore of many items.
+
+    Attributes:
+        counts: how many steps of the plan have each action.
+        written: the number of items that are written so far.
+        refused: the first items that were to be written and are not, each with the reason as its note.
+    """
+
+    def __init__(self, destination: Destination, aes: AesGcm, context: RunContext) -> None:
+        self._destination = destination
+        self._context = context
+        #: Name -> its row. A name that the server has is there once more, without a row.
+        self._rows = Sorter(aes)
+        #: Name -> the item and what was found, for those that are written.
+        self._writes = Sorter(aes)
+        self._reported = context.clock.monotonic()
+        self._refusals = 0
+        self.counts: dict[Action, int] = dict.fromkeys(Action, 0)
+        self.written = 0
+        self.refused: list[Step] = []
+
+    @property
+    def to_write(self) -> int:
+        """The number of items that the plan writes."""
+        return sum(count for action, count in self.counts.items() if action.writes)
+
+    def plan(self, items: Iterable[Item], *, overwrite: bool, whole_folder: bool = True) -> None:
+        """Compare each item with the server. `whole_folder`: also find what only the server has."""
+        compared = 0
+
+        def take(item: Item, found: Found | None) -> None:
+            nonlocal compared
+            action, name = decide(item, found, overwrite=overwrite), item.name.encode()
+            notes = [item.absent] if found is None else [found.note]
+            if found is not None and action.writes:
+                notes += [found.warning, item.note]
+            self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
+            if action.writes:
+                self._writes.add(name, msgspec.json.encode((item, found)))
+            compared += 1
+            self._report(f"{compared:,} compared with the server")
+
+        look, cancellation = self._destination.look, self._context.cancellation
+        in_parallel(lambda item: None if item.absent else look(item), items, take, cancellation)
+        for name in self._destination.names() if whole_folder else ():
+            cancellation.raise_if_cancelled()
+            self._rows.add(name.encode(), b"")
+        self.counts |= Counter(row.action for _, row in self._each_row())
+
+    @property
+    def steps(self) -> Iterable[Step]:
+        """The plan, sorted by path. It can be iterated many times, also after a cancellation."""
+        path = self._destination.path
+        return Repeatable(
+            lambda: (
+                Step(action=row.action, path=path(name), note=row.note) for name, row in self._each_row()
+            )
+        )
+
+    def check_rights(self) -> None:
+        """Raise SecretNotWrittenError if the token lacks a right for any write of the plan."""
+        needed = (right for write in self._each_write() for right in self._destination.rights(*write))
+        named, count = list[str](), 0
+        while rights := [*dict.fromkeys(islice(needed, _RIGHTS_AT_ONCE))]:
+            self._context.cancellation.raise_if_cancelled()
+            lacking = self._destination.lacking(rights)
+            named += map(str, lacking[: _NAMED - len(named)])
+            count += len(lacking)
+        if count:
+            more = f", and {count - len(named):,} more" if count > len(named) else ""
+            hint = "nothing was written; secrets restore --help names all permissions"
+            raise SecretNotWrittenError(
+                "check the permissions", f"the token lacks {', '.join(named)}{more}", hint=hint
+            )
+
+    def write(self) -> None:
+        """Carry out the plan. An item that the server refuses does not stop the others.
+
+        Raises SecretNotWrittenError at the end if an item that was alive in the backup is left out.
+        """
+        try:
+            in_parallel(self._write, self._each_write(), self._count, self._context.cancellation)
+        except BaoBackupError as error:
+            hint = f"{self._done}; {_AGAIN}"
+            raise type(error)(error.doing, error.why, hint=hint) from None
+        doing = f"restore {self._destination.path('')}"
+        if self._refusals:
+            first, others = self.refused[0], self._refusals - 1
+            why = f"{first.path}: {first.note}" + (f"; {others:,} more are not written" if others else "")
+            raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
+        if unreadable := self.counts[Action.UNREADABLE]:
+            why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
+            raise SecretNotWrittenError(doing, why, hint=f"{self._done}; try another backup for the rest")
+
+    @property
+    def _done(self) -> str:
+        return f"{self.written:,} of {self.to_write:,} are written"
+
+    def _write(self, write: tuple[Item, Found]) -> str:
+        item, found = write
+        return write_unless_changed(self._destination, item, found, found)
+
+    def _count(self, write: tuple[Item, Found], refusal: str) -> None:
+        if refusal:
+            item, found = write
+            path = self._destination.path(item.name)
+            self._context.reporter.report(f"warning: {printable(path)} is not restored: {refusal}")
+            self._refusals += 1
+            if self._refusals <= _KEPT:
+                self.refused.append(Step(action=decide(item, found, overwrite=True), path=path, note=refusal))
+        else:
+            self.written += 1
+        self._report(self._done)
+
+    def _each_row(self) -> Iterator[tuple[str, _Row]]:
+        for name, pairs in groupby(self._rows, key=lambda pair: pair[0]):
+            _, row = next(pairs)  # the backup's rows were added first
+            yield name.decode(), _ROW.decode(row) if row else _Row(Action.ONLY_ON_SERVER, "")
+
+    def _each_write(self) -> Iterator[tuple[Item, Found]]:
+        return (_WRITE.decode(value) for _, value in self._writes)
+
+    def _report(self, message: str) -> None:
+        if (now := self._context.clock.monotonic()) - self._reported >= _REPORT_EVERY:
+            self._reported = now
+            self._context.reporter.report(message)

@@ -1,0 +1,61 @@
+"""Restores one secret or policy, whatever value the server has under its name."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import CONFLICT, Found, Presence
+from bao_backup.ports.recovery import Destination
+
+
+class OneRestore:
+    """The restore of one item. Making it only reads the server, and raises SecretNotWrittenError.
+
+    Attributes:
+        path: of the item at the server.
+        existed: whether the server has a value, or had one.
+        version: the server's current version. 0 in an engine without versions.
+        warnings: what of the item is not restored, and why.
+    """
+
+    def __init__(self, destination: Destination, item: Item) -> None:
+        self._destination = destination
+        self._item = item
+        self.path = destination.path(item.name)
+        if item.absent:
+            raise SecretNotInBackupError(
+                f"restore {self.path}", item.absent, hint="secrets get still reads it"
+            )
+        self._seen = self._wanted = found = destination.look(item)
+        self.version: int = found.state.get("version", 0)
+        self.existed = bool(self.version) or found.presence is not Presence.MISSING
+        self.warnings = [note for note in (item.note, found.warning) if note]
+        # A token that may write only the value still restores it.
+        changes = found.state.get("changes")
+        if changes and (why := self._why_no_metadata()):
+            self.warnings.append(f"the metadata {', '.join(changes)} is not restored: {why}")
+            self._wanted = replace(found, state=found.state | {"changes": []})
+
+    def write(self) -> None:
+        """Raises SecretNotWrittenError, and SecretWriteUnknownError if the outcome is not known."""
+        refusal = write_unless_changed(self._destination, self._item, self._seen, self._wanted)
+        if refusal:
+            hint = "check the current secret, and restore again if you still want that"
+            raise SecretNotWrittenError(f"write {self.path}", refusal, hint=hint)
+
+    def _why_no_metadata(self) -> str:
+        try:
+            lacking = self._destination.lacking([*self._destination.rights(self._item, self._seen)])
+        except SecretNotWrittenError as error:
+            return error.why
+        return f"the token lacks {', '.join(map(str, lacking))}" if lacking else ""
+
+
+def write_unless_changed(destination: Destination, item: Item, seen: Found, wanted: Found) -> str:
+    """Write an item if the server still has what was `seen`. Returns why it was not written, or "".
+
+    Check-and-set does not notice new metadata or a deletion, and not every engine has it.
+    """
+    return destination.write(item, wanted) if seen.guarded or destination.look(item) == seen else CONFLICT

@@ -1,0 +1,139 @@
+"""`secrets` leaves nothing out silently, and calls nothing present that it cannot read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+from tests.cli.conftest import Command
+from tests.cli.world import Answer, World
+from tests.core.barrier.altered import (
+    Changes,
+    altered,
+    encrypted,
+    flipped,
+    kv_folder,
+    seal_wrapped,
+    write_keys,
+)
+from tests.core.barrier.test_genuine import KEY, RECORDS, keyring
+from tests.core.snapshot.archives import GENUINE
+
+from bao_backup.core.barrier.kv import read_metadata, version_path
+
+FOLDER = kv_folder()
+SALT = FOLDER + b"salt"
+VALUE = FOLDER + version_path(keyring().decrypt(SALT, RECORDS[SALT]), "app/7", 1)
+(METADATA,) = (
+    path
+    for path, value in RECORDS.items()
+    if path.startswith(FOLDER + b"metadata/")
+    and read_metadata(keyring().decrypt(path, value)).name == "app/7"
+)
+(MOUNT,) = (path for path in RECORDS if path == b"core/mounts/" + FOLDER.split(b"/")[1])
+Secrets = Callable[..., Answer]
+
+
+@pytest.fixture
+def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
+    """Runs `secrets` on a stored backup with changes. `diff` compares the unchanged snapshot with it."""
+    keys = write_keys(tmp_path / "keys", KEY)
+
+    def run(changes: Changes, name: str, *arguments: str) -> Answer:
+        key = world.add(0, body=altered(changes))
+        backups = (str(GENUINE), key) if name == "diff" else (key,)
+        answer = command("secrets", name, *backups, *arguments, "--unseal-keys", keys)
+        assert any(".damaged-" in file for file in world.files()) == (answer.code == 6)
+        return answer
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("changes", "code", "state", "said"),
+    [
+        ({VALUE: None}, 0, "no value", ""),
+        ({VALUE: flipped(RECORDS[VALUE])}, 6, "unreadable", "RecordsUnreadable"),
+        (
+            {VALUE: seal_wrapped(RECORDS[VALUE])},
+            0,
+            "unreadable",
+            "1 record with Vault Enterprise's seal wrap",
+        ),
+        ({VALUE: seal_wrapped(RECORDS[VALUE], encrypted=False)}, 0, "there", ""),
+        ({METADATA: flipped(RECORDS[METADATA])}, 6, None, "RecordsUnreadable"),
+        ({METADATA: encrypted(METADATA, b"new")}, 0, None, "1 record of unknown form"),
+    ],
+)
+def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None, said: str) -> None:
+    """The other secrets are listed as ever."""
+    answer = secrets(changes, "list", "secret", "--output", "json")
+    states = {row["path"]: row["state"] for row in answer.json}
+    assert (answer.code, states.pop("secret/app/7", None)) == (code, state)
+    assert list(states.values()) == ["there"] * 19
+    assert said in answer.err if said else not answer.err
+
+
+@pytest.mark.parametrize("name", ["get", "diff"])
+@pytest.mark.parametrize("path", [VALUE, METADATA, SALT, MOUNT], ids=["value", "metadata", "salt", "mount"])
+def test_a_damaged_secret_is_not_called_missing_or_unchanged(
+    secrets: Secrets, name: str, path: bytes
+) -> None:
+    """Wherever the damage is on the way to its value."""
+    answer = secrets({path: flipped(RECORDS[path])}, name, "secret/app/7")
+    assert (answer.code, "RecordsUnreadable" in answer.complaint) == (6, True)
+    assert "removed" not in answer.out
+
+
+@pytest.mark.parametrize("path", [VALUE, METADATA], ids=["value", "metadata"])
+def test_damage_does_not_block_other_secrets(secrets: Secrets, path: bytes) -> None:
+    """They may be all that is left."""
+    assert secrets({path: flipped(RECORDS[path])}, "get", "secret/app/8").code == 0
+
+
+@pytest.mark.parametrize("spoil", [flipped, seal_wrapped])
+@pytest.mark.parametrize("path", [VALUE, METADATA, SALT, MOUNT], ids=["value", "metadata", "salt", "mount"])
+def test_an_unreadable_secret_does_not_vanish_from_its_history(
+    command: Command, world: World, tmp_path: Path, path: bytes, spoil: Callable[[bytes], bytes]
+) -> None:
+    """The backup is named instead, and is not offered for a restore."""
+    good, bad = world.add(0, body=altered({})), world.add(1, body=altered({path: spoil(RECORDS[path])}))
+    keys = write_keys(tmp_path / "keys", KEY)
+    found = command("secrets", "history", "secret/app/7", "--unseal-keys", keys, "--output", "json").json
+    assert [(each["change"], each["restoreFrom"]) for each in found["changes"]] == [("found", good)]
+    assert [each["key"] for each in found["notOpened"]] == [bad]
+
+
+def test_a_seal_wrapped_secret(secrets: Secrets) -> None:
+    """It is neither missing nor damaged."""
+    assert (
+        "SealUnsupported" in secrets({VALUE: seal_wrapped(RECORDS[VALUE])}, "get", "secret/app/7").complaint
+    )
+
+
+def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
+    """Secrets that still have the layout of version 1 are found."""
+    path = FOLDER.rsplit(b"/", 2)[0] + b"/waiting"
+    changes = {path: encrypted(path, b'{"a": "b"}')}
+    assert {"path": "secret/waiting"} in secrets(changes, "list", "secret", "--output", "json").json
+    assert secrets(changes, "get", "secret/waiting", "--field", "a").out == "b"
+    assert [row["path"] for row in secrets(changes, "diff", "--output", "json").json] == ["secret/waiting"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "said"),
+    [
+        (("diff", "secert"), 1, "no secret was found there in either backup"),
+        (("diff", "secret/ap"), 1, "no secret was found there in either backup"),
+        (("diff", "/secret/app/"), 0, ""),
+        (("list", "secret/ap"), 0, "warning: nothing was found below secret/ap"),
+        (("list", "--namespace", "taem"), 1, "there is no namespace taem/"),
+        (("get", "secret/data/app/7"), 1, "as for kv get: secret/app/7"),
+    ],
+)
+def test_a_mistyped_path(secrets: Secrets, arguments: tuple[str, ...], code: int, said: str) -> None:
+    """It never looks like an answer."""
+    answer = secrets({}, *arguments)
+    assert answer.code == code
+    assert said in answer.err if said else not answer.err

@@ -1,0 +1,63 @@
+"""The snapshot of a real server with other records, sealed as its cluster would seal it."""
+
+from __future__ import annotations
+
+import os
+from base64 import b64encode
+from collections.abc import Mapping
+from pathlib import Path
+
+from tests.core.barrier.test_genuine import AES, KEY, RECORDS, keyring
+
+from bao_backup.core.barrier.mounts import MountCollector
+from bao_backup.core.snapshot.writer import build_archive, varint
+
+#: Storage path -> its new value, or None to remove the record.
+Changes = Mapping[bytes, bytes | None]
+
+
+def field(number: int, content: bytes) -> bytes:
+    """A protobuf field of bytes."""
+    return bytes([number << 3 | 2]) + varint(len(content)) + content
+
+
+def seal_blob(text: bytes, key: bytes = KEY, key_id: str = "") -> bytes:
+    """A text that a seal encrypted."""
+    named = field(5, field(3, key_id.encode())) if key_id else b""
+    return field(1, AES.encrypt(key, os.urandom(12), text)) + named
+
+
+def seal_wrapped(value: bytes, *, encrypted: bool = True) -> bytes:
+    """A value as Vault Enterprise stores it with seal wrap."""
+    return (seal_blob(value) + b"\x20\x01" if encrypted else field(1, value)) + b"s"
+
+
+def encrypted(path: bytes, text: bytes) -> bytes:
+    """A value behind the barrier."""
+    return keyring().encrypt(path, os.urandom(12), text)
+
+
+def flipped(value: bytes) -> bytes:
+    """The value with one wrong bit at its end."""
+    return value[:-1] + bytes([value[-1] ^ 1])
+
+
+def altered(changes: Changes, key: bytes = KEY, key_id: str = "") -> bytes:
+    """The archive with these changes. `key` seals its checksums."""
+    records = sorted((path, value) for path, value in {**RECORDS, **changes}.items() if value is not None)
+    return b"".join(build_archive(records, sealed=lambda sums: seal_blob(sums, key, key_id)))
+
+
+def write_keys(file: Path, *keys: bytes | str) -> str:
+    """Write one key a line, and return the file's path."""
+    file.write_text("\n".join(key if isinstance(key, str) else b64encode(key).decode() for key in keys))
+    return str(file)
+
+
+def kv_folder() -> bytes:
+    """The folder of the versioned engine `secret/`."""
+    collector = MountCollector()
+    for path in filter(collector.wants, RECORDS):
+        collector.take(path, keyring().decrypt(path, RECORDS[path]))
+    (mount,) = (mount for mount in collector.mounts if mount.path == "secret/")
+    return mount.folder

@@ -1,0 +1,282 @@
+"""`secrets history` through the backups of real servers, with accidents between them."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import sys
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.features import wait_for
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+from tests.harness.page import Terminal
+from tests.servers.barrier.filled import ask_in, rekey, wait_for_kv
+
+from bao_backup.api import BaoBackupError, Keys, Server, open_catalogue
+from bao_backup.cli.main import main
+
+pytestmark = pytest.mark.servers
+
+KV2 = {"type": "kv", "options": {"version": "2"}}
+RULES = 'path "kv/*" { capabilities = ["%s"] }'
+
+
+@dataclass
+class Past:
+    """Five backups. The first two need the old key."""
+
+    folder: Path
+    keys: list[str]
+    is_openbao: bool
+
+
+def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
+    """Change the cluster, and yield when a backup is due."""
+    ask = cluster.ask
+    for engine in ("kv", "here", "again"):
+        ask("PUT", f"sys/mounts/{engine}", KV2)
+        wait_for_kv(cluster, f"{engine}/data/app/db", {"password": "first-value"})
+    for name in ("app/db/replica", "app/dbx", "app/soft", "app/gone", "other"):
+        ask("PUT", f"kv/data/{name}", {"data": {"a": 1}})
+    ask("PUT", "here/data/early", {"data": {"a": 1}})
+    ask("PUT", "secret/plain", {"a": 1.5})
+    cluster.policy("web", RULES % "read")
+    if cluster.program.is_openbao:
+        ask_in(cluster, "", "PUT", "sys/namespaces/team", {})
+        ask_in(cluster, "team", "PUT", "sys/namespaces/sub", {})
+        ask_in(cluster, "team/sub", "PUT", "sys/mounts/secret", {"type": "kv"})
+        ask_in(cluster, "team/sub", "PUT", "secret/app", {"a": 1})
+    (folder / "old").write_text(cluster.unseal_key)
+    yield  # 0
+    ask("PUT", "kv/data/app/db", {"data": {"password": "second-value"}})
+    ask("DELETE", "here/metadata/early")
+    ask("PUT", "secret/plain", {"a": 1.5})
+    cluster.policy("web", RULES % "read")
+    yield  # 1
+    (folder / "new").write_text("\n".join(rekey(cluster, 3, 2)[:2]))
+    ask("PUT", "sys/rotate")
+    ask("DELETE", "kv/data/app/soft")
+    ask("PUT", "kv/metadata/app/db/replica", {"custom_metadata": {"owner": "web"}})
+    ask("PUT", "sys/remount", {"from": "here", "to": "there"})
+    wait_for(cluster, "GET", "there/data/app/db")
+    cluster.policy("web", RULES % "delete")
+    yield  # 2
+    ask("PUT", "kv/undelete/app/soft", {"versions": [1]})
+    ask("PUT", "kv/destroy/app/gone", {"versions": [1]})
+    ask("PUT", "kv/data/app/new", {"data": {"a": 1}})
+    ask("DELETE", "sys/mounts/again")
+    ask("PUT", "sys/mounts/again", KV2)
+    wait_for_kv(cluster, "again/data/app/db", {"password": "third-value"})
+    if cluster.program.is_openbao:
+        ask_in(cluster, "team/sub", "DELETE", "secret/app")
+        ask_in(
+            cluster,
+            "",
+            "PUT",
+            "sys/namespaces/tenant",
+            {"seal": 'seal "shamir" {\nshares = 1\nthreshold = 1\n}'},
+        )
+    yield  # 3
+    for name in ("db", "gone"):
+        ask("DELETE", f"kv/metadata/app/{name}")
+    ask("DELETE", "sys/policies/acl/web")
+    yield  # 4
+
+
+@pytest.fixture(scope="module", params=[OPENBAO, VAULT])
+def past(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Past:
+    """The server is a separate one, because it gets new keys. It is stopped."""
+    folder = tmp_path_factory.mktemp("history")
+    (folder / "target").mkdir()
+    with RaftCluster(folder / "cluster", program(request.param), without_token=True) as cluster:
+        (folder / "token").write_text(cluster.root_token)
+        server = Server(
+            addresses=(cluster.leader().url,), token_file=folder / "token", ca_file=cluster.ca_file
+        )
+        catalogue = open_catalogue(f"file://{folder}/target", "default/vault")
+        keys = [catalogue.back_up(server).key for _ in days(cluster, folder)]
+        return Past(folder, keys, cluster.program.is_openbao)
+
+
+History = Callable[..., tuple[int, str, str]]
+
+
+@pytest.fixture
+def history(past: Past, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> History:
+    """Runs the command on a copy of the target. Returns exit code, output and messages."""
+    shutil.copytree(past.folder / "target", tmp_path / "target")
+
+    def run(*arguments: str, keys: tuple[str, ...] = ("old", "new")) -> tuple[int, str, str]:
+        capfd.readouterr()
+        options = [f"--unseal-keys={past.folder / name}" for name in keys]
+        code = main(["secrets", "history", f"--target=file://{tmp_path}/target", *options, *arguments])
+        return code, *capfd.readouterr()
+
+    return run
+
+
+def lines(past: Past, out: str) -> list[str]:
+    """Each change as: number of its backup, change, path, number of the backup to restore from."""
+    number = {key: index for index, key in enumerate(past.keys)}
+    return [
+        "{} {change} {namespace}{path} {}".format(number[row["backup"]], number[row["restoreFrom"]], **row)
+        for row in json.loads(out)["changes"]
+    ]
+
+
+MOVED = ["0 found here/app/db 1", "0 found here/early 0", "1 vanished here/early 0", "2 moved there/app/db 4"]
+HISTORIES = {
+    "kv/app/db": [
+        *("0 found kv/app/db 0", "0 found kv/app/db/replica 1", "1 changed kv/app/db 3"),
+        *("2 changed kv/app/db/replica 4", "4 vanished kv/app/db 3"),
+    ],
+    "/kv/app/db/": ["0 found kv/app/db/replica 1", "2 changed kv/app/db/replica 4"],
+    "kv/app/soft": ["0 found kv/app/soft 1", "2 deleted kv/app/soft 1", "3 undeleted kv/app/soft 4"],
+    "kv/app/gone": ["0 found kv/app/gone 2", "3 destroyed kv/app/gone 2", "4 vanished kv/app/gone 2"],
+    "kv/app/new": ["3 appeared kv/app/new 4"],
+    "secret/plain": ["0 found secret/plain 4"],
+    "here": MOVED,
+    "there/": MOVED,
+    "again": ["0 found again/app/db 2", "3 vanished again/app/db 2", "3 appeared again/app/db 4"],
+    "sys/policies/acl/WEB": [
+        *("0 found sys/policies/acl/web 1", "2 changed sys/policies/acl/web 3"),
+        "4 vanished sys/policies/acl/web 3",
+    ],
+}
+
+
+@pytest.mark.parametrize("path", HISTORIES)
+def test_changes(past: Past, history: History, path: str) -> None:
+    """A write of the same value to a policy or an unversioned secret is no change."""
+    code, out, err = history(path, "--output", "json")
+    assert (code, lines(past, out)) == (0, HISTORIES[path]), err
+    assert json.loads(out)["backups"] == past.keys
+    assert "reading backup 5 of 5" in err
+    assert "-value" not in out + err
+    assert "warning" not in err
+
+
+def test_the_named_backup_has_the_value(
+    past: Past, history: History, capfd: pytest.CaptureFixture[str]
+) -> None:
+    """Values are printed only on request."""
+    changes = json.loads(history("kv/app/db", "--values", "-o", "json")[1])["changes"]
+    rows = [row for row in changes if row["path"] == "kv/app/db"]
+    assert [row.get("fields") for row in rows] == [
+        {"password": "first-value"},
+        {"password": "second-value"},
+        None,
+    ]
+    backup, keys = past.folder / "target" / rows[-1]["restoreFrom"], past.folder / "new"
+    assert (
+        main(["secrets", "get", str(backup), "kv/app/db", f"--unseal-keys={keys}", "--field=password"]) == 0
+    )
+    assert capfd.readouterr().out.strip() == "second-value"
+    assert "-value" not in history("kv/app/db")[1]
+    assert "password: first-value" in history("kv/app/db", "--values")[1]
+
+
+def test_policies_are_compared(past: Past, capfd: pytest.CaptureFixture[str]) -> None:
+    """By their rules, not by the time of their last write."""
+    files, keys = [str(past.folder / "target" / key) for key in past.keys], past.folder
+    options = (f"--unseal-keys={keys / 'old'}", f"--unseal-keys={keys / 'new'}", "--values", "-o", "json")
+    capfd.readouterr()
+    assert main(["secrets", "diff", *files[:2], "sys/policies/acl", *options]) == 0
+    assert json.loads(capfd.readouterr().out) == []
+    assert main(["secrets", "diff", *files[1:3], *options]) == 0
+    (row,) = (row for row in json.loads(capfd.readouterr().out) if row["path"].startswith("sys/"))
+    assert row["fields"] == {"policy": {"old": RULES % "read", "new": RULES % "delete"}}
+
+
+def test_namespaces(past: Past, history: History) -> None:
+    """A sealed one is named. Vault has none, and says that nothing is mounted there."""
+    code, out, err = history("secret/app", "--namespace", "team/sub", "-o", "json")
+    if not past.is_openbao:
+        assert (code, "nothing is mounted there" in err) == (1, True)
+        return
+    assert lines(past, out) == ["0 found team/sub/secret/app 2", "3 vanished team/sub/secret/app 2"]
+    assert "the sealed namespace tenant/ is left out" in history("/")[2]
+    code, _, err = history("tenant/secret/app")
+    assert (code, "may be in the 2 backups that could not be opened" in err) == (1, True)
+
+
+def test_backups_of_other_keys_are_named(past: Past, history: History) -> None:
+    """Also with --quiet. Nothing is said about the time before the first opened backup."""
+    code, out, err = history("kv/app/new", "-o", "json", "--quiet", keys=("new",))
+    assert (code, [each["key"] for each in json.loads(out)["notOpened"]]) == (0, past.keys[:2])
+    assert all(key in err for key in past.keys[:2])
+    assert history("kv/other", keys=("new",))[1].count("not opened") == 3
+
+
+def test_people_are_asked_once(past: Past, tmp_path: Path) -> None:
+    """Not again for the backups from before the rekey. A question more would wait for ever."""
+    typed = zip(
+        ("Unseal key 1 of 2", "Unseal key 2 of 2"), (past.folder / "new").read_text().split(), strict=True
+    )
+    command = f"{sys.executable} -m bao_backup secrets history kv/other --target file://{past.folder}/target"
+    variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "TERM": "dumb"}
+    with Terminal(tmp_path / "work", variables) as terminal:
+        done = terminal.paste(f"{command} --unseal-keys -", list(typed))
+    assert (done.failed, "2 of 5 backups could not be opened" in done.printed) == ("", True), done.printed
+
+
+@pytest.mark.parametrize("fault", ["damaged", "lost"])
+def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fault: str) -> None:
+    """The policy changed before backup 2, which is bad: only backups 1 and 3 are known."""
+    whole = json.loads(history("sys/policies/acl/web", "-o", "json")[1])["changes"]
+    file = tmp_path / "target" / past.keys[2]
+    body = file.read_bytes()
+    file.unlink()
+    if fault == "damaged":
+        file.write_bytes(body[:-20] + bytes(20))
+    for _ in range(2):  # then the damage is recorded
+        code, out, err = history("sys/policies/acl/web", "-o", "json")
+        changed = json.loads(out)["changes"][1]
+        assert (code, changed["backup"], changed["notOpened"]) == (0, past.keys[3], 1)
+        assert changed["after"] == whole[1]["after"]
+        assert datetime.fromisoformat(changed["by"]) >= datetime.fromisoformat(whole[1]["by"])
+        assert f"{past.keys[2]} was not opened" in err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "keys", "code", "said"),
+    [
+        (("kv/app/none",), ("old", "new"), 1, "it is not in the 5 opened backups"),
+        (("kv/data/app/db",), ("old", "new"), 1, "as for kv get: kv/app/db"),
+        (("auth/token/roles",), ("old", "new"), 1, "only KV secrets and policies"),
+        (("kv", "--until", "2001-01-01"), ("new",), 5, "none of its 5 backups is selected"),
+        (("kv",), ("missing",), 1, "missing"),
+    ],
+)
+def test_no_answer(
+    history: History, arguments: tuple[str, ...], keys: tuple[str, ...], code: int, said: str
+) -> None:
+    """It never looks like an empty history."""
+    answer = history(*arguments, keys=keys)
+    assert (answer[0], answer[1], said in answer[2]) == (code, "", True), answer[2]
+
+
+def test_the_api(past: Past, capfd: pytest.CaptureFixture[str]) -> None:
+    """It prints nothing."""
+    catalogue, keys = (
+        open_catalogue(f"file://{past.folder}/target", "default/vault"),
+        Keys(unseal_keys=past.folder / "new"),
+    )
+    capfd.readouterr()
+    found = catalogue.history("again/app/db", keys, values=True)
+    assert [(each.change, each.restore_from) for each in found.changes] == [
+        ("found", past.keys[2]),
+        ("vanished", past.keys[2]),
+        ("appeared", past.keys[4]),
+    ]
+    assert [each.key for each in found.not_opened] == past.keys[:2]
+    assert "-value" not in repr(list(found.changes))
+    assert capfd.readouterr() == ("", "")
+    with pytest.raises(BaoBackupError, match="time zone"):
+        catalogue.history("kv", keys, since=datetime.fromisoformat("2026-01-01"))

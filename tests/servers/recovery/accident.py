@@ -1,0 +1,118 @@
+"""A server with engines of a test's own, its backup, and `secrets restore` as people run it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import quote
+
+from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.process import wait_until
+
+from bao_backup.cli.main import main
+
+SETTINGS = {
+    "custom_metadata": {"managed-by": "external-secrets"},
+    "max_versions": 3,
+    "cas_required": True,
+    "delete_version_after": "720h0m0s",
+}
+NO_SETTINGS = {
+    "custom_metadata": None,
+    "max_versions": 0,
+    "cas_required": False,
+    "delete_version_after": "0s",
+}
+
+
+@dataclass
+class Answer:
+    """What a command did."""
+
+    code: int
+    out: str
+    err: str
+
+    @property
+    def plan(self) -> dict[str, str]:
+        """Path -> action, from its JSON."""
+        return {step["path"]: step["action"] for step in json.loads(self.out)["plan"]}
+
+
+class Accident:
+    """`two/` is an engine of version 2, and `one/` of version 1."""
+
+    def __init__(self, cluster: RaftCluster, folder: Path, capfd) -> None:
+        self.cluster = cluster
+        self.snapshot, self.keys, self.token = folder / "backup.snap", folder / "keys", folder / "token"
+        self._node = cluster.leader()
+        self._capfd = capfd
+        self.keys.write_text(cluster.unseal_key)
+        self.token.write_text(cluster.root_token)
+
+    def ask(self, method: str, path: str, body=None):
+        """One request as root."""
+        return self._node.ask(method, quote(path), body, token=self.cluster.root_token)
+
+    def read(self, path: str):
+        """The data at a path, or None."""
+        answer = self._node.request("GET", quote(path), token=self.cluster.root_token)
+        return None if answer.status == 404 else self._node.content(answer, path)["data"]
+
+    def enable(self, name: str, version: int, namespace: str = "") -> None:
+        """Enable a KV engine, and wait until it serves."""
+        self.ask("PUT", f"{namespace}sys/mounts/{name}", {"type": "kv", "options": {"version": str(version)}})
+        path, token = f"{namespace}{name}/metadata/none", self.cluster.root_token
+        wait_until(
+            "the engine", lambda: self._node.request("GET", path, token=token).status == 404, seconds=30
+        )
+
+    def put(self, name: str, data: dict, settings: dict | None = None, engine: str = "two/") -> None:
+        """Write a version, and then metadata."""
+        version = (self.read(f"{engine}metadata/{name}") or {}).get("current_version", 0)
+        self.ask("PUT", f"{engine}data/{name}", {"data": data, "options": {"cas": version}})
+        if settings:
+            self.ask("PUT", f"{engine}metadata/{name}", settings)
+
+    def lose(self, *names: str) -> None:
+        """Delete secrets with all their versions."""
+        for name in names:
+            self.ask("DELETE", f"two/metadata/{name}")
+
+    def secret(self, name: str, engine: str = "two/"):
+        """Value, settings and version, as the API returns them. None if there is no metadata."""
+        metadata = self.read(f"{engine}metadata/{name}")
+        if metadata is None:
+            return None
+        settings = {key: metadata[key] for key in SETTINGS}
+        return (self.read(f"{engine}data/{name}") or {}).get("data"), settings, metadata["current_version"]
+
+    def back_up(self) -> None:
+        """Save the server's snapshot."""
+        answer = self._node.request("GET", "sys/storage/raft/snapshot", token=self.cluster.root_token)
+        self.snapshot.write_bytes(answer.body)
+
+    def restore(self, *arguments: str, to: str = "") -> Answer:
+        """Run `secrets restore --yes`."""
+        server = ("--to", to or self._node.url, "--ca-file", str(self.cluster.ca_file))
+        files = ("--token-file", str(self.token), "--unseal-keys", str(self.keys))
+        self._capfd.readouterr()
+        code = main(["secrets", "restore", str(self.snapshot), *arguments, *server, *files, "--yes"])
+        return Answer(code, *self._capfd.readouterr())
+
+    def front(self, around: Callable[[HttpRequest, Callable[[], HttpResponse]], HttpResponse]) -> HttpServer:
+        """A proxy. `around` gets each write of a secret or policy, and the function that passes it on."""
+
+        def answer(request: HttpRequest) -> HttpResponse:
+            def forward() -> HttpResponse:
+                body, token = json.loads(request.body or "null"), request.headers.get("x-vault-token", "")
+                reply = self._node.request(request.method, request.target[len("/v1/") :], body, token=token)
+                return HttpResponse(reply.status, reply.body)
+
+            writes = request.method == "POST" and "capabilities" not in request.path
+            return around(request, forward) if writes else forward()
+
+        return HttpServer(answer)

@@ -1,0 +1,189 @@
+"""Roles of real servers: each restored one is compared with what the API returned before."""
+
+import json
+from contextlib import closing
+
+import pytest
+from tests.harness.openbao.logins import TokenIssuer
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.servers.recovery.accident import Accident
+
+from bao_backup.adapters.openbao.recovery.roles import RoleFolder
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.api import Keys, RestoreAction, Server, open_snapshot
+from bao_backup.api.server import access_of
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import Presence
+from bao_backup.core.recovery.roles import kind_of
+
+pytestmark = pytest.mark.servers
+
+CERTIFICATE = TokenIssuer().certificate
+TOKENS = {
+    "policies": "a,b",
+    "token_ttl": "10m",
+    "token_max_ttl": "1h",
+    "token_bound_cidrs": "127.0.0.1,10.0.0.0/8",
+}
+#: Type -> the folder of its roles, a role with few fields, and what one with many has besides.
+ROLES = {
+    "approle": (
+        "role",
+        {"token_type": "default"},
+        {"secret_id_ttl": "1h", "secret_id_bound_cidrs": "10.0.0.0/8"},
+    ),
+    "kubernetes": (
+        "role",
+        {"bound_service_account_names": "a,b", "bound_service_account_namespaces": "*"},
+        {"audience": "vault", "alias_name_source": "serviceaccount_name", "num_uses": 3},
+    ),
+    "jwt": (
+        "role",
+        {"role_type": "jwt", "user_claim": "sub", "bound_subject": "me"},
+        {"bound_claims": {"group": ["a", "b"], "admin": True, "level": 2}, "claim_mappings": {"/a/b": "c"}}
+        | {"bound_audiences": "x", "clock_skew_leeway": -1, "user_claim_json_pointer": True},
+    ),
+    "oidc": (
+        "role",
+        {"user_claim": "sub", "allowed_redirect_uris": "http://localhost/a"},
+        {"oidc_scopes": "profile", "max_age": "1h", "callback_mode": "device", "poll_interval": 3},
+    ),
+    "cert": (
+        "certs",
+        {"certificate": CERTIFICATE},
+        {"allowed_common_names": "a,b", "required_extensions": "1.2.3:x", "display_name": "other"},
+    ),
+}
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def site(request, cluster_of, tmp_path, capfd):
+    """A shared server. The auth methods of the test are removed afterwards."""
+    made = Accident(cluster_of(request.param, 1), tmp_path, capfd)
+    before = set(made.read("sys/auth"))
+    yield made
+    for path in set(made.read("sys/auth")) - before:
+        made.ask("DELETE", f"sys/auth/{path}")
+
+
+def use_token(site, rights):
+    """From now on, a token with only these capabilities."""
+    rules = {path: {"capabilities": capabilities} for path, capabilities in rights.items()}
+    site.cluster.policy("roles", json.dumps({"path": rules}))
+    site.token.write_text(site.ask("PUT", "auth/token/create", {"policies": "roles"})["auth"]["client_token"])
+
+
+def server_of(site):
+    """For the API."""
+    return Server(tuple(site.cluster.addresses), site.token, site.cluster.ca_file)
+
+
+def filled(fields):
+    """A server returns an empty list or null, by how the field became empty."""
+    return {name: value for name, value in fields.items() if value}
+
+
+@pytest.mark.parametrize("method", ROLES)
+def test_every_field_comes_back(site, method):
+    """In a new role and in a changed one, which also loses what was added. With the rights that it names."""
+    folder, few, more = ROLES[method]
+    site.ask("PUT", "sys/auth/lost", {"type": method})
+    path, kind = f"auth/lost/{folder}/web", kind_of(method)
+    with closing(Session(access_of(server_of(site)))) as session:
+        roles = RoleFolder(session, "auth/lost/", kind)
+        saved = []
+        for fields in (few, few | more | TOKENS):
+            site.ask("PUT", path, fields)
+            saved.append((Item("web", roles.read("web")), site.read(path)))
+            site.ask("DELETE", path)
+        for (item, before), presence in zip(
+            (*saved[::-1], saved[1]), (Presence.MISSING, Presence.DIFFERENT, Presence.DIFFERENT), strict=True
+        ):
+            found = roles.look(item)
+            assert found.presence is presence
+            (right,) = roles.rights(item, found)
+            use_token(site, {right.path: ["read", right.capability], f"{path}/role-id": ["read"]})
+            with closing(Session(access_of(server_of(site)))) as limited:
+                assert RoleFolder(limited, "auth/lost/", kind).write(item, found) == ""
+            assert filled(site.read(path)) == filled(before)
+            assert roles.look(item).presence is Presence.SAME
+
+
+def test_refusals(site):
+    """A role id in use, a field that the server ignores, and one that it rejects: none is a success."""
+    site.ask("PUT", "sys/auth/lost", {"type": "approle"})
+    site.ask("PUT", "auth/lost/role/renamed", {"role_id": "the-id"})
+    with closing(Session(access_of(server_of(site)))) as session:
+        roles = RoleFolder(session, "auth/lost/", "approle")
+        fields = roles.read("renamed")
+
+        def write(name, **changed):
+            item = Item(name, fields | changed)
+            return roles.write(item, roles.look(item))
+
+        assert write("a") == "another role has its role id"
+        assert write("b", role_id="id-b", unknown=True) == "the server has stored it with other unknown"
+        assert "cannot be negative" in write("c", role_id="id-c", secret_id_num_uses=-1)
+
+
+def test_approles_come_back_and_log_in(site):
+    """With their role ids, and the rights that the help names. Changed and newer roles stay."""
+    site.ask("PUT", "sys/auth/apps", {"type": "approle"})
+    for name in ("web", "changed", "same"):
+        site.ask(
+            "PUT", f"auth/apps/role/{name}", {"token_policies": "app", "local_secret_ids": name == "same"}
+        )
+    before, role_id = site.read("auth/apps/role/web"), site.read("auth/apps/role/web/role-id")["role_id"]
+    site.back_up()
+    site.ask("DELETE", "auth/apps/role/web")
+    for name in ("changed", "newer"):
+        site.ask("PUT", f"auth/apps/role/{name}", {"token_policies": "other"})
+    use_token(site, {"auth/apps/role/*": ["create", "read", "update", "list"]})
+
+    done = site.restore("auth/apps/", "-r", "-o", "json", "--server-binary", str(site.cluster.binary))
+    assert done.code == 0, done.err
+    actions = {"web": "create", "changed": "changed", "same": "unchanged", "newer": "only on server"}
+    assert done.plan == {f"auth/apps/role/{name}": action for name, action in actions.items()}
+    assert "secret ids are not restorable" in done.out
+    assert role_id not in done.out + done.err
+    assert site.read("auth/apps/role/web") == before
+    assert site.read("auth/apps/role/changed")["token_policies"] == ["other"]
+    secret_id = site.ask("PUT", "auth/apps/role/web/secret-id")["data"]["secret_id"]
+    login = site.ask("PUT", "auth/apps/login", {"role_id": role_id, "secret_id": secret_id})
+    assert login["auth"]["policies"] == ["app", "default"]
+
+
+def test_a_destination_that_does_not_fit(site):
+    """It is refused before a throwaway server starts."""
+    site.ask("PUT", "sys/auth/apps", {"type": "approle"})
+    site.ask("PUT", "sys/auth/people", {"type": "jwt"})
+    site.back_up()
+    for into, why in {
+        "auth/people/role/web": "auth/people/ is of the type jwt",
+        "auth/none/role/web": "there is no auth method",
+        "auth/apps/role": "it is not the path of roles",
+        "secret/web": "a role can only be restored below auth/",
+    }.items():
+        done = site.restore("auth/apps/role/web", "--into", into)
+        assert (done.code != 0, why in done.err) == (True, True), done.err
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_one_role_beside_its_original_in_a_namespace(site):
+    """By the API. One named role replaces what is there, but a copy cannot have the same role id."""
+    site.ask("PUT", "sys/namespaces/roles", {})
+    site.ask("PUT", "roles/sys/auth/apps", {"type": "approle"})
+    path = "roles/auth/apps/role/web"
+    site.ask("PUT", path, {"token_policies": "app"})
+    before = site.read(path)
+    site.back_up()
+    for each in (path, f"{path}-old"):
+        site.ask("PUT", each, {"token_policies": "other"})
+    plan = open_snapshot(site.snapshot, Keys(unseal_keys=site.keys)).restore(
+        path, server_of(site), confirm=lambda _: True, into=f"{path}-old", server_binary=site.cluster.binary
+    )
+    (step,) = plan.steps
+    assert (step.action, step.path) == (RestoreAction.OVERWRITE, f"{path}-old")
+    assert "its role id is not restored" in step.note
+    assert (site.read(f"{path}-old"), site.read(path)["token_policies"]) == (before, ["other"])
+    site.ask("DELETE", "sys/namespaces/roles")
