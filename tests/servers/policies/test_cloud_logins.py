@@ -15,7 +15,6 @@ from tests.harness import build
 from tests.harness.certificates import Authority
 from tests.harness.client import request
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
-from tests.harness.installed import installed
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import KEY_ID, TokenIssuer
 from tests.harness.proxies.forward_proxy import ForwardProxy
@@ -76,11 +75,9 @@ def clouds(authority: Authority) -> Clouds:
 
 
 @pytest.fixture(scope="module")
-def vault(
-    tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config, clouds: Clouds
-) -> Iterator[RaftCluster]:
+def vault(tmp_path_factory: pytest.TempPathFactory, clouds: Clouds) -> Iterator[RaftCluster]:
     """A release of Vault, which has the login methods of clouds, and reaches the clouds through a proxy."""
-    program = installed(pytestconfig, "programs") / "bin" / "vault"
+    program = build.binary("vault")
     hosts = ("*.googleapis.com", "login.microsoftonline.com")
     with ExitStack() as stack:
         context = clouds.authority.server_context("clouds", hosts)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 from tests.harness.certificates import Authority
-from tests.harness.http_server import HttpResponse
+from tests.harness.http_server import HANG_UP, HttpResponse
 from tests.harness.storage.azure_identities import (
     ASSERTION,
     CLIENT,
@@ -22,7 +23,12 @@ from tests.harness.storage.azure_identities import (
 )
 
 from bao_backup.adapters.storage.azure.credentials import Bearer, GrantedAccess
-from bao_backup.adapters.storage.azure.identity import ClientSecret, FederatedToken, ManagedIdentity
+from bao_backup.adapters.storage.azure.identity import (
+    ClientSecret,
+    FederatedToken,
+    ManagedIdentity,
+    ambient_identity,
+)
 from bao_backup.adapters.storage.azure.token_services import fetch
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
@@ -48,7 +54,9 @@ def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 @pytest.fixture
 def asking(trusted: Authority) -> RequestContext:
     """For a container."""
-    return RequestContext("log in to azure://a/b", trusted.client_context, Translator("azure://a/b"))
+    return RequestContext(
+        "log in to azure://a/b", trusted.client_context, Translator("azure://a/b"), wait=lambda _: None
+    )
 
 
 @pytest.fixture
@@ -66,9 +74,18 @@ def token_file(tmp_path: Path) -> Path:
     return tmp_path / "token"
 
 
-def machine_of(service: Machine, client: str = "", header: str = "") -> ManagedIdentity:
-    """The identity of this machine."""
-    return ManagedIdentity(f"{service.url}/metadata/identity/oauth2/token", client, header)
+@pytest.fixture
+def machine_of(monkeypatch: pytest.MonkeyPatch) -> Callable[..., ManagedIdentity]:
+    """The identity of a machine. The library reads its address from the environment."""
+
+    def choose(service: Machine, client: str = "", header: str = "") -> ManagedIdentity:
+        monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", service.url)
+        if header:
+            monkeypatch.setenv("IDENTITY_ENDPOINT", f"{service.url}/token")
+            monkeypatch.setenv("IDENTITY_HEADER", header)
+        return ambient_identity({"clientId": client}, os.environ, "open it")
+
+    return choose
 
 
 def in_an_hour(granted: GrantedAccess) -> bool:
@@ -89,16 +106,17 @@ def failure(identity: Fetched, asking: RequestContext, type_: type[StorageError]
 
 
 def test_client_secret(entra: Entra, asking: RequestContext) -> None:
-    """One request, with the secret in its body and not in its URL."""
+    """The endpoint is looked up. Then the secret is in the body of one request, and not in its URL."""
     granted = fetch(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking)
     assert granted.access == Bearer(GIVEN)
     assert in_an_hour(granted)
-    (asked,) = entra.asked
+    _, asked = entra.asked
     assert (asked.method, asked.target) == ("POST", Entra.PATH)
     assert asked.headers["content-type"] == "application/x-www-form-urlencoded"
     assert parse_qs(asked.text) == {
         "grant_type": ["client_credentials"],
         "client_id": [CLIENT],
+        "client_info": ["1"],
         "client_secret": [SECRET],
         "scope": [f"{RESOURCE}.default"],
     }
@@ -121,7 +139,7 @@ def test_federated_token(entra: Entra, asking: RequestContext, token_file: Path)
     assert "token file" in failure(identity, asking, StorageLoginError).why
 
 
-def test_managed_identity(asking: RequestContext) -> None:
+def test_managed_identity(asking: RequestContext, machine_of) -> None:
     """The request names one resource, and one identity if the machine has several."""
     with Machine(issue=lambda _seconds: GIVEN, client=CLIENT) as machine:
         granted = fetch(machine_of(machine, CLIENT), asking)
@@ -134,7 +152,7 @@ def test_managed_identity(asking: RequestContext) -> None:
         failure(machine_of(machine, "unknown"), asking, StorageLoginError)
 
 
-def test_identity_of_app_service(asking: RequestContext) -> None:
+def test_identity_of_app_service(asking: RequestContext, machine_of) -> None:
     """It wants to see the header that it gave, which no error shows."""
     with Machine("hush-header", lambda _seconds: GIVEN) as service:
         assert fetch(machine_of(service, header="hush-header"), asking).access == Bearer(GIVEN)
@@ -163,12 +181,21 @@ def test_odd_answers(
     failure(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking, type_)
 
 
-@pytest.mark.parametrize("end", ['"expires_in": "soon"', '"expires_on": 1e300', '"expires_in": null'])
-def test_odd_ends(entra: Entra, asking: RequestContext, end: str) -> None:
-    """A token with an unreadable expiry still works."""
-    entra.override = HttpResponse(200, f'{{"access_token": "{GIVEN}", {end}}}')
-    granted = fetch(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking)
-    assert granted == GrantedAccess(Bearer(GIVEN), None)
+@pytest.mark.parametrize(
+    "said", [HANG_UP, *(HttpResponse(status, "{}") for status in (404, 410, 429, 500))], ids=str
+)
+def test_a_machine_that_is_not_ready(asking: RequestContext, machine_of, said: HttpResponse) -> None:
+    """Azure calls these answers temporary. They are repeated, but not for ever."""
+    with Machine(issue=lambda _seconds: GIVEN) as machine:
+        machine.override = said
+        with pytest.raises(StorageError) as raised:
+            fetch(machine_of(machine), asking)
+        assert raised.value.transient == (said.status in (410, 429, 500))
+
+        def recover(_seconds: float) -> None:
+            machine.override = None
+
+        assert fetch(machine_of(machine), asking._replace(wait=recover)).access == Bearer(GIVEN)
 
 
 def test_not_there(asking: RequestContext, tmp_path: Path) -> None:

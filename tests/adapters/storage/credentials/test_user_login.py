@@ -1,9 +1,10 @@
-"""The cloud logins of a person, read by the vendors' own libraries, each in a process that has them."""
+"""The cloud logins of a person, read by the vendors' own libraries."""
 
 from __future__ import annotations
 
 import json
 import os
+import ssl
 import subprocess
 import sys
 from pathlib import Path
@@ -14,35 +15,25 @@ from tests.harness import build
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.s3_servers import S3Server
 
+from bao_backup.adapters.storage.azure import identity as azure_identity
+from bao_backup.adapters.storage.azure import token_services as azure_services
+from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.gcs import identity as gcs_identity
+from bao_backup.adapters.storage.gcs import token_services as gcs_services
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import USER_LOGIN
 
 pytestmark = pytest.mark.servers
 
-#: The program with the vendors' libraries behind its own: an installation with all their extras.
-PROGRAM = "import sys; sys.path.append(sys.argv.pop(1)); from bao_backup.cli.main import run; run()"
-#: Prints the token that requests to the store would carry.
-GOOGLE = """
-import os, sys; sys.path.append(sys.argv.pop(1))
-from datetime import UTC, datetime
-from bao_backup.adapters.storage.gcs.identity import choose_identity
-from bao_backup.adapters.storage.gcs.token_services import fetch
-identity = choose_identity({}, os.environ, "open it")
-print(identity.in_words, fetch(identity, None, datetime.now(UTC)).token)
-"""
-AZURE = """
-import os, sys; sys.path.append(sys.argv.pop(1))
-from bao_backup.adapters.storage.azure.identity import choose_account
-from bao_backup.adapters.storage.azure.token_services import fetch
-from bao_backup.core.documents.target_url import parse_target_url
-identity = choose_account(parse_target_url("azure://b?account=team"), {}, os.environ, "open it").identity
-print(identity.in_words, fetch(identity, None).access.token)
-"""
+PROGRAM = "from bao_backup.cli.main import run; run()"
+ASKING = RequestContext("log in", ssl.create_default_context, Translator("it"))
 
 
 def run(program: str, *arguments: str, **variables: str) -> Answer:
-    """Run the program with the libraries, without other settings of this machine."""
+    """Run the program without other settings of this machine."""
     done = subprocess.run(
-        [sys.executable, "-c", program, str(build.binary("key-services")), *arguments],
+        [sys.executable, "-c", program, *arguments],
         env=plain_environment(**variables) | {"PATH": variables.get("PATH", os.environ["PATH"])},
         capture_output=True,
         text=True,
@@ -72,16 +63,11 @@ def test_a_profile_of_aws_that_assumes_a_role(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("options", ["", "&region=eu-central-1"])
-@pytest.mark.parametrize(
-    ("program", "reason"),
-    [(PROGRAM, "correct AWS_PROFILE"), (PROGRAM.replace("sys.path.append", ""), "ExtraMissing")],
-    ids=["mistyped", "without the library"],
-)
-def test_a_profile_that_cannot_be_used(tmp_path: Path, program: str, reason: str, options: str) -> None:
+def test_a_profile_that_cannot_be_used(tmp_path: Path, options: str) -> None:
     """The error names the cause, whether the profile is first needed for the region or for the keys."""
     target = f"s3://backups?endpoint=http://127.0.0.1:1{options}"
-    answer = run(program, "list", "--target", target, HOME=str(tmp_path), AWS_PROFILE="typo")
-    assert reason in answer.complaint
+    answer = run(PROGRAM, "list", "--target", target, HOME=str(tmp_path), AWS_PROFILE="typo")
+    assert "correct AWS_PROFILE" in answer.complaint
 
 
 def test_a_login_of_gcloud(tmp_path: Path) -> None:
@@ -100,21 +86,42 @@ def test_a_login_of_gcloud(tmp_path: Path) -> None:
             "token_url": f"{service.url}/token",
             "token_info_url": f"{service.url}/info",
         }
-        (tmp_path / "application_default_credentials.json").write_text(json.dumps(login))
-        folder = {"CLOUDSDK_CONFIG": str(tmp_path)}
-        found = run(GOOGLE, **folder, **{USER_LOGIN: "true"})
-        assert found.out == "the login of gcloud (application default credentials) of-a-person\n", found.err
+        identity = of_gcloud(tmp_path, login)
+        assert identity.in_words == "the login of gcloud (application default credentials)"
+        assert gcs_services.fetch(identity, ASKING).token == "of-a-person"
+    # The name resolves nowhere, and is refused before that.
+    exposed = of_gcloud(tmp_path, login | {"token_url": "http://sts.invalid/token"})
+    with pytest.raises(ConfigurationError, match="without TLS"):
+        gcs_services.fetch(exposed, ASKING)
 
 
-def test_a_login_of_az(tmp_path: Path) -> None:
-    """The library asks the program `az`, which has the login."""
-    (tmp_path / "azureProfile.json").write_text("{}")
+def test_a_login_of_gcloud_runs_no_program(tmp_path: Path) -> None:
+    """Not for the account that impersonates another either."""
+    source = {"type": "external_account", "credential_source": {"executable": {"command": "/bin/true"}}}
+    with pytest.raises(ConfigurationError, match="runs none"):
+        of_gcloud(tmp_path, {"type": "impersonated_service_account", "source_credentials": source})
+
+
+def of_gcloud(folder: Path, login: dict[str, object]) -> gcs_identity.Identity:
+    """The identity of a person with this login."""
+    (folder / "application_default_credentials.json").write_text(json.dumps(login))
+    return gcs_identity.choose_identity({}, {"CLOUDSDK_CONFIG": str(folder), USER_LOGIN: "true"}, "open it")
+
+
+def test_a_login_of_az(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The library asks the program `az`, which has the login. After `az logout` the machine counts again."""
     token = json.dumps(
         {"accessToken": "of-a-person", "expires_on": 4102444800, "expiresOn": "2100-01-01 00:00:00"}
     )
     program = tmp_path / "az"
     program.write_text(f"#!/bin/sh\necho '{token}'\n")
     program.chmod(0o755)
-    login = {"AZURE_CONFIG_DIR": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
-    found = run(AZURE, **login, **{USER_LOGIN: "true"})
-    assert found.out == "the login of az of-a-person\n", found.err
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    variables = {**os.environ, "AZURE_CONFIG_DIR": str(tmp_path), USER_LOGIN: "true"}
+
+    def with_accounts(*accounts: object) -> azure_identity.Identity:
+        (tmp_path / "azureProfile.json").write_text(json.dumps({"subscriptions": accounts}), "utf-8-sig")
+        return azure_identity.ambient_identity({}, variables, "open it")
+
+    assert with_accounts().in_words == "the managed identity"
+    assert azure_services.fetch(with_accounts({"id": "1"}), ASKING).access.token == "of-a-person"

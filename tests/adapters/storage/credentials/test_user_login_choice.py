@@ -53,8 +53,12 @@ def test_a_role_without_a_login_is_refused() -> None:
         choose({"AWS_PROFILE": "team-a"}, ROLE)
 
 
-def test_files_count_only_with_the_library(tmp_path: Path) -> None:
-    """Without boto3, files in ~/.aws do not replace the machine's role."""
+def test_files_count_only_for_a_person(tmp_path: Path) -> None:
+    """Files in ~/.aws replace the machine's role only for a person, and only if they have a login."""
     (tmp_path / ".aws").mkdir()
-    (tmp_path / ".aws" / "config").write_text("[default]\nregion = eu-central-1\n")
-    assert isinstance(choose({USER_LOGIN: "true", "HOME": str(tmp_path)}), InstanceIdentity)
+    person = {USER_LOGIN: "true", "HOME": str(tmp_path)}
+    (tmp_path / ".aws" / "config").write_text("[default]\nregion = a\n[profile other]\nsso_session = a\n")
+    assert isinstance(choose(person), InstanceIdentity)
+    (tmp_path / ".aws" / "credentials").write_text("[default]\naws_access_key_id = a\n")
+    assert isinstance(choose(person), Profile)
+    assert isinstance(choose({"HOME": str(tmp_path)}), InstanceIdentity)

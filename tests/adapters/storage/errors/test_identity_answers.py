@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -67,7 +66,9 @@ def ask(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str]
     file = str(tmp_path / "token")
 
     def asking(service: str) -> StorageError:
-        told = RequestContext("log in to it", trusted.client_context, Translator("s3://bucket"))
+        told = RequestContext(
+            "log in to it", trusted.client_context, Translator("s3://bucket"), wait=lambda _: None
+        )
         acts: dict[str, Callable[[], object]] = {
             STS: lambda: s3_services.fetch(
                 WebIdentity(ROLE, file, TokenService(f"{server.url}/", False), "tests"), told
@@ -79,7 +80,6 @@ def ask(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str]
                     {"credentials.json": external_account(server.url, file)}, {}, "open it"
                 ),
                 told,
-                datetime.now(UTC),
             ),
         }
         with pytest.raises(StorageError) as raised:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs
@@ -29,8 +28,6 @@ from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.identity import choose_identity
 from bao_backup.adapters.storage.gcs.token_services import fetch
-from bao_backup.adapters.storage.s3.identity import Keys as OurKeys
-from bao_backup.adapters.storage.s3.requests import SignableRequest, sign
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -41,7 +38,6 @@ from bao_backup.core.errors.storage import (
     StorageUntrustedError,
 )
 
-NOW = datetime(2026, 11, 25, 2, tzinfo=UTC)
 JSON = {"type": "json", "subject_token_field_name": "access_token"}
 OF_JSON = json.dumps({"access_token": "hush.of.pod", "other": "hush"})
 AMAZON = {
@@ -67,7 +63,7 @@ class Google:
     def _trusts(self, token: str) -> bool:
         if not token.startswith("%7B"):
             return token == "hush.of.pod"
-        self.callers.append(signed_caller(token, SECRETS, NOW))
+        self.callers.append(signed_caller(token, SECRETS))
         return self.callers[-1] is not None
 
     def asked_with(
@@ -78,7 +74,10 @@ class Google:
         identity = choose_identity(given, environment or {}, "open gs://bucket")
         context = self._authority.client_context
         return fetch(
-            identity, RequestContext("log in to gs://bucket", context, Translator("gs://bucket"), proxy), NOW
+            identity,
+            RequestContext(
+                "log in to gs://bucket", context, Translator("gs://bucket"), proxy, wait=lambda _: None
+            ),
         ).token
 
     def refused(
@@ -287,19 +286,3 @@ def test_no_identity_at_aws(google: Google) -> None:
         environment = {"AWS_EC2_METADATA_SERVICE_ENDPOINT": metadata.url}
         assert "not a region" in google.refused(AMAZON, StorageLoginError, environment).why
     assert google.exchange.asked == []
-
-
-def test_signature_of_another_service() -> None:
-    """As AWS's own examples of Signature Version 4 have it ("get-vanilla")."""
-    keys = OurKeys("AKIDEXAMPLE", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY", None)
-    moment = datetime(2015, 8, 30, 12, 36, tzinfo=UTC)
-    signed = sign(
-        keys,
-        SignableRequest("GET", "example.amazonaws.com", "/", "", b"", {}),
-        "us-east-1",
-        moment,
-        service="service",
-    )
-    assert signed["authorization"].endswith(
-        "Signature=5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31"
-    )

@@ -6,22 +6,19 @@ import base64
 import json
 import time
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from tests.harness.certificates import Authority
-from tests.harness.http_server import HttpResponse
+from tests.harness.http_server import HANG_UP, HttpResponse
 from tests.harness.storage.gcs_identities import (
     AUDIENCE,
     EMAIL,
     IMPERSONATION,
-    METADATA,
     SUBJECT_TYPE,
     AccountKey,
     GoogleMetadata,
@@ -30,6 +27,7 @@ from tests.harness.storage.gcs_identities import (
 )
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.transport import NEARBY
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.external_account import FileToken
 from bao_backup.adapters.storage.gcs.identity import (
@@ -39,8 +37,7 @@ from bao_backup.adapters.storage.gcs.identity import (
     ServiceAccount,
     choose_identity,
 )
-from bao_backup.adapters.storage.gcs.token_services import PLATFORM, SCOPE, GoogleToken, fetch
-from bao_backup.adapters.storage.http.jwt import read_key, signed_token
+from bao_backup.adapters.storage.gcs.token_services import SCOPE, fetch
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -51,7 +48,6 @@ from bao_backup.core.errors.storage import (
 )
 
 KEY = AccountKey()
-NOW = datetime(2026, 11, 25, 2, tzinfo=UTC)
 STS = "https://sts.example"
 
 
@@ -59,6 +55,11 @@ def chosen(credentials: str = "", environment: dict[str, str] | None = None) -> 
     """The identity for these."""
     given = {"credentials.json": credentials} if credentials else {}
     return choose_identity(given, environment or {}, "open gs://bucket")
+
+
+def same_key(one: ServiceAccount, other: ServiceAccount) -> bool:
+    """Whether both are one account, and sign alike."""
+    return len({(each.email, each.signer.key_id, each.signer.sign(b"text")) for each in (one, other)}) == 1
 
 
 def changed(**fields: Any) -> str:
@@ -80,7 +81,9 @@ def trusted(tmp_path: Path) -> Authority:
 @pytest.fixture
 def asking(trusted: Authority) -> RequestContext:
     """For a bucket."""
-    return RequestContext("log in to gs://bucket", trusted.client_context, Translator("gs://bucket"))
+    return RequestContext(
+        "log in to gs://bucket", trusted.client_context, Translator("gs://bucket"), wait=lambda _: None
+    )
 
 
 @pytest.fixture
@@ -101,7 +104,7 @@ def token_file(tmp_path: Path) -> Path:
 def failure(identity: Identity, asking: RequestContext, type_: type[StorageError]) -> StorageError:
     """The error. It has exactly this type, one line, and no secret."""
     with pytest.raises(StorageError) as raised:
-        fetch(identity, asking, NOW)
+        fetch(identity, asking)
     error = raised.value
     assert type(error) is type_, error.message
     assert "\n" not in error.message
@@ -116,12 +119,11 @@ def test_service_account(tmp_path: Path) -> None:
     """The key comes from the Secret, or else from the file in Google's variable."""
     of_secret = chosen(KEY.file, {"GOOGLE_APPLICATION_CREDENTIALS": "/nowhere"})
     assert isinstance(of_secret, ServiceAccount)
-    assert (of_secret.email, of_secret.key_id) == (EMAIL, KEY.id)
+    assert (of_secret.email, of_secret.signer.key_id) == (EMAIL, KEY.id)
     (tmp_path / "key.json").write_text(KEY.file)
     of_file = chosen("", {"GOOGLE_APPLICATION_CREDENTIALS": str(tmp_path / "key.json")})
     assert isinstance(of_file, ServiceAccount)
-    assert of_file[:2] == of_secret[:2]
-    assert of_file.key.private_numbers() == of_secret.key.private_numbers()
+    assert same_key(of_file, of_secret)
 
 
 @pytest.mark.parametrize(
@@ -141,8 +143,7 @@ def test_a_key_that_was_pasted(text: str) -> None:
     found, whole = chosen(text), chosen(KEY.file)
     assert isinstance(found, ServiceAccount)
     assert isinstance(whole, ServiceAccount)
-    assert found[:2] == whole[:2]
-    assert found.key.private_numbers() == whole.key.private_numbers()
+    assert same_key(found, whole)
 
 
 @pytest.mark.parametrize(
@@ -174,7 +175,7 @@ def test_external_account(account: bool) -> None:
 )
 def test_machine(environment: dict[str, str], host: str) -> None:
     """Without credentials, the identity of the machine is used."""
-    assert chosen("", environment) == Machine(f"http://{host}{METADATA}")
+    assert chosen("", environment) == Machine(f"http://{host}")
 
 
 def pem(key: Any) -> str:
@@ -216,26 +217,13 @@ def test_cannot_work(credentials: str, environment: dict[str, str]) -> None:
     assert "BEGIN" not in raised.value.message
 
 
-# --- the signature -------------------------------------------------------------------------------
-
-
-@pytest.mark.parametrize("bits", [2048, 2056, 3072, 4096])
-def test_signature(bits: int) -> None:
-    """Another implementation accepts it, and not when a letter is changed."""
-    key = AccountKey(bits)
-    token = signed_token(read_key(key.pem), key.id, {"iss": "ümläut"})
-    assert key.claims(token) == {"iss": "ümläut"}
-    with pytest.raises(InvalidSignature):
-        key.claims(token.replace(".", "._", 1))
-
-
 @pytest.mark.parametrize("cut", range(0, 1600, 97))
 def test_key_that_is_cut(cut: int) -> None:
     """A truncated key is an error, wherever it is cut."""
     head, _, rest = KEY.pem.partition("\n")
     body = rest.partition("\n-----END")[0].replace("\n", "")[: cut // 4 * 4]
-    with pytest.raises(ValueError, match="private key"):
-        read_key(f"{head}\n{body}\n-----END PRIVATE KEY-----\n")
+    with pytest.raises(ConfigurationError, match="private key"):
+        chosen(of_key(private_key=f"{head}\n{body}\n-----END PRIVATE KEY-----\n"))
 
 
 # --- tokens --------------------------------------------------------------------------------------
@@ -243,8 +231,9 @@ def test_key_that_is_cut(cut: int) -> None:
 
 def test_token_of_a_key(asking: RequestContext) -> None:
     """The token is signed here, for one hour and only for storage, without a request."""
-    token = fetch(chosen(KEY.file), asking, NOW)
-    begin = int(NOW.timestamp())
+    token = fetch(chosen(KEY.file), asking)
+    begin = KEY.claims(token.token)["iat"]
+    assert abs(begin - time.time()) < 60
     assert KEY.claims(token.token) == {
         "iss": EMAIL,
         "sub": EMAIL,
@@ -252,24 +241,50 @@ def test_token_of_a_key(asking: RequestContext) -> None:
         "iat": begin,
         "exp": begin + 3600,
     }
-    assert token.expires == datetime.fromtimestamp(begin + 3600, UTC)
+    assert int(token.expires.timestamp()) == begin + 3600
 
 
 def test_token_of_a_machine(asking: RequestContext) -> None:
     """The metadata service gets one scope, and the required header."""
     with GoogleMetadata() as metadata:
-        token = fetch(Machine(metadata.url + METADATA), asking, NOW)
+        token = fetch(Machine(metadata.url), asking)
         assert token.token == "ya29.hush-1"
-        assert token.expires == datetime.fromtimestamp(NOW.timestamp() + 3599, UTC)
-        (asked,) = metadata.asked
+        assert abs(token.expires.timestamp() - time.time() - 3599) < 60
+        (asked,) = metadata.issued
         assert parse_qs(urlsplit(asked.target).query) == {"scopes": [SCOPE]}
         failure(Machine(f"{metadata.url}/elsewhere"), asking, StorageLoginError)
+
+
+def test_a_new_pod(asking: RequestContext) -> None:
+    """The metadata service of GKE is not ready for it at first."""
+    waited: list[float] = []
+    with GoogleMetadata() as metadata:
+        metadata.override = HANG_UP
+
+        def wait(seconds: float) -> None:
+            waited.append(seconds)
+            if sum(waited) > 10:
+                metadata.override = None
+
+        assert fetch(Machine(metadata.url), asking._replace(wait=wait)).token == "ya29.hush-1"
+
+
+def test_a_slow_machine(asking: RequestContext) -> None:
+    """The time limit for connecting is not that for the answer."""
+
+    class Slow(GoogleMetadata):
+        def answer(self, asked):
+            time.sleep(NEARBY + 0.5 if asked.path.endswith("/token") else 0)
+            return super().answer(asked)
+
+    with Slow() as metadata:
+        assert fetch(Machine(metadata.url), asking).token == "ya29.hush-1"
 
 
 def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_file: Path) -> None:
     """The token is in the body of one request, and its file is read again each time."""
     identity = chosen(external_account(exchange.url, str(token_file)))
-    assert fetch(identity, asking, NOW).token == "ya29.hush-federated"
+    assert fetch(identity, asking).token == "ya29.hush-federated"
     (asked,) = exchange.asked
     assert parse_qs(asked.text) == {
         "grant_type": ["urn:ietf:params:oauth:grant-type:token-exchange"],
@@ -287,13 +302,13 @@ def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_f
 
 def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_file: Path) -> None:
     """The exchanged token is used to impersonate the service account, whose token is only for storage."""
-    token = fetch(chosen(external_account(exchange.url, str(token_file), account=True)), asking, NOW)
+    token = fetch(chosen(external_account(exchange.url, str(token_file), account=True)), asking)
     assert token.token == "ya29.hush-account"
     assert token.expires is not None
     assert abs(token.expires.timestamp() - time.time() - 3600) < 60
     first, second = exchange.asked
-    assert parse_qs(first.text)["scope"] == [PLATFORM]
-    assert json.loads(second.body) == {"scope": [SCOPE], "lifetime": "3600s"}
+    assert parse_qs(first.text)["scope"] == ["https://www.googleapis.com/auth/iam"]
+    assert json.loads(second.body) == {"delegates": None, "scope": [SCOPE], "lifetime": "3600s"}
 
 
 @pytest.mark.parametrize(
@@ -304,7 +319,8 @@ def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_fi
         (HttpResponse(403, '{"error": "access_denied"}'), StorageLoginError),
         (HttpResponse(200, "<html>"), StorageLoginError),
         (HttpResponse(200, '{"expires_in": 5}'), StorageLoginError),
-        (HttpResponse(200, '{"access_token": "two\\nlines"}'), StorageLoginError),
+        (HttpResponse(200, '{"access_token": "hush", "expires_in": 1e300}'), StorageLoginError),
+        (HttpResponse(200, '{"access_token": "two\\nlines", "expires_in": 5}'), StorageLoginError),
     ],
     ids=str,
 )
@@ -318,14 +334,6 @@ def test_odd_answers(
     """Answers without a token are errors, and a busy service can be asked again."""
     exchange.override = said
     failure(chosen(external_account(exchange.url, str(token_file))), asking, type_)
-
-
-@pytest.mark.parametrize("end", ['"expires_in": 1e300', '"expires_in": null', '"expires_in": -1'])
-def test_odd_ends(exchange: TokenExchange, asking: RequestContext, token_file: Path, end: str) -> None:
-    """A token with an unreadable expiry still works."""
-    exchange.override = HttpResponse(200, f'{{"access_token": "t", {end}}}')
-    token = fetch(chosen(external_account(exchange.url, str(token_file))), asking, NOW)
-    assert token == GoogleToken("t", None)
 
 
 def test_not_there(asking: RequestContext, token_file: Path) -> None:

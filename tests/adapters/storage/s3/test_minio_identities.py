@@ -10,9 +10,11 @@ from urllib.parse import urlencode
 from xml.etree import ElementTree as ET
 
 import pytest
+import time_machine
 from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 from tests.harness import client
 from tests.harness.openbao.logins import TokenIssuer
+from tests.harness.process import wait_until
 from tests.harness.storage.identities import STS, InstanceMetadata, OpenIdIssuer, PodIdentityAgent, Temporary
 from tests.harness.storage.minio import Minio, OpenId
 from tests.harness.storage.s3 import Keys
@@ -75,14 +77,13 @@ def opened(
     role_token_file: str = "",
     **changes: Any,
 ) -> Store:
-    """The bucket, with short timeouts."""
+    """The bucket, with few retries."""
     settings = Target(
         bucket=bucket,
         endpoint=server.url,
         part_size=5 * MIB,
         concurrency=2,
         max_retries=1,
-        retry_timeout_seconds=2,
         **changes,
     )
     return open_store(settings, {**credentials, "AWS_WEB_IDENTITY_TOKEN_FILE": role_token_file})
@@ -275,15 +276,26 @@ def test_rotation_in_mid_upload(
 ) -> None:
     """An upload continues with new keys after the old ones were revoked."""
     users = [minio.add_user(f"rotated-{number}", "secret-of-rotated", RIGHTS, [bucket]) for number in (1, 2)]
-    given = iter([Temporary(users[0].keys, seconds=4), Temporary(users[1].keys)])
+    given = iter([Temporary(users[0].keys, seconds=240), Temporary(users[1].keys)])
+
+    def count_parts() -> int:
+        queries = [{"uploadId": each.upload_id} for each in minio.root.uploads(bucket, KEY)]
+        return sum(
+            minio.root.ask("GET", f"/{bucket}/{KEY}", query).body.count(b"<Part>") for query in queries
+        )
 
     def source() -> Iterator[bytes]:
         yield from blocks(11)
-        time.sleep(3.2)  # a quarter of their life is left
+        wait_until("both parts", lambda: count_parts() == 2, seconds=30)
+        clock.shift(181)  # a quarter of their life is left
+        time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
         minio.remove_user("rotated-1")
         yield from blocks(12, seed=8)
 
-    with PodIdentityAgent(lambda: next(given), token_file) as agent:
+    with (
+        time_machine.travel(time.time()) as clock,
+        PodIdentityAgent(lambda: next(given), token_file) as agent,
+    ):
         for name, value in agent.variables.items():
             monkeypatch.setenv(name, value)
         store = opened(minio, {}, bucket)

@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from urllib.parse import parse_qs
 
 import pytest
 from tests.adapters.scripted import End, Script, ScriptedServer, reply
 from tests.harness.certificates import Authority
-from tests.harness.http_server import HttpResponse
+from tests.harness.http_server import HANG_UP, HttpRequest, HttpResponse
 from tests.harness.openbao.logins import TokenIssuer
 from tests.harness.proxies.forward_proxy import ForwardProxy
 from tests.harness.storage.identities import (
@@ -27,6 +28,7 @@ from tests.harness.storage.s3 import Keys as Pair
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.s3 import addresses as s3_addresses
+from bao_backup.adapters.storage.s3 import token_services
 from bao_backup.adapters.storage.s3.identity import (
     ContainerIdentity,
     InstanceIdentity,
@@ -35,7 +37,6 @@ from bao_backup.adapters.storage.s3.identity import (
     WebIdentity,
 )
 from bao_backup.adapters.storage.s3.token_services import (
-    INSTANCE_TIMEOUT,
     by_container,
     by_instance,
     by_web_identity,
@@ -66,7 +67,9 @@ def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 @pytest.fixture
 def asking(trusted: Authority) -> RequestContext:
     """For a bucket."""
-    return RequestContext("log in to s3://bucket", trusted.client_context, Translator("s3://bucket"))
+    return RequestContext(
+        "log in to s3://bucket", trusted.client_context, Translator("s3://bucket"), wait=lambda _: None
+    )
 
 
 @pytest.fixture
@@ -136,7 +139,7 @@ def test_exchange(sts: TokenService, asking: RequestContext, token_file: Path) -
     assert in_an_hour(issued)
     (asked,) = sts.asked
     assert (asked.method, asked.target) == ("POST", "/")
-    assert asked.headers["content-type"] == "application/x-www-form-urlencoded"
+    assert asked.headers["content-type"] == "application/x-www-form-urlencoded; charset=utf-8"
     assert parse_qs(asked.text) == {
         "Action": ["AssumeRoleWithWebIdentity"],
         "Version": ["2011-06-15"],
@@ -233,7 +236,7 @@ def test_no_redirect_is_followed(
             container = ContainerIdentity(f"{server.url}/", str(token_file), "")
             failure(lambda: by_web_identity(web(server.url, token_file), asking), StorageLoginError)
             failure(lambda: by_container(container, asking), StorageLoginError)
-            assert len(server.seen) == 2
+            assert {seen.method for seen in server.seen} == {"POST", "GET"}
         assert elsewhere.seen == []
 
 
@@ -306,7 +309,6 @@ def test_instance(metadata: InstanceMetadata, asking: RequestContext) -> None:
     assert in_an_hour(issued)
     folder = "/latest/meta-data/iam/security-credentials/"
     assert metadata.paths == ["PUT /latest/api/token", f"GET {folder}", f"GET {folder}bao-backup-role"]
-    assert metadata.asked[0].headers["x-aws-ec2-metadata-token-ttl-seconds"] == "60"
     tokens = {asked.headers.get("x-aws-ec2-metadata-token") for asked in metadata.asked[1:]}
     assert len(tokens) == 1
     assert None not in tokens
@@ -355,7 +357,9 @@ def test_a_role_without_keys(asking: RequestContext) -> None:
     """The error quotes the metadata service."""
 
     class Refusing(Service):
-        def answer(self, asked: object) -> HttpResponse:  # noqa: ARG002 - the same to all
+        def answer(self, asked: HttpRequest) -> HttpResponse:
+            if not asked.target.endswith("/role"):
+                return HttpResponse(200, "role")
             return HttpResponse(200, '{"Code": "AssumeRoleUnauthorizedAccess", "Message": "hush"}')
 
     with Refusing() as service:
@@ -365,12 +369,42 @@ def test_a_role_without_keys(asking: RequestContext) -> None:
 
 def test_nobody_answers(asking: RequestContext) -> None:
     """Outside of EC2, the error reports missing credentials, not a broken network."""
-    begun = time.monotonic()
-    error = failure(lambda: by_instance(InstanceIdentity(NOWHERE), asking), StorageLoginError)
+    waited: list[float] = []
+    counting = asking._replace(wait=waited.append)
+    error = failure(lambda: by_instance(InstanceIdentity(NOWHERE), counting), StorageLoginError)
+    assert sum(waited) < 1
     assert "no credentials were found" in error.why
     with ScriptedServer({"/latest/api/token": Script((), End.HOLD)}) as silent:
-        failure(lambda: by_instance(InstanceIdentity(silent.url), asking), StorageLoginError)
-    assert time.monotonic() - begun < INSTANCE_TIMEOUT + 3
+        hasty = asking._replace(timeout=0.1)
+        failure(lambda: by_instance(InstanceIdentity(silent.url), hasty), StorageLoginError)
+
+
+def test_a_machine_that_answers_the_second_time(metadata: InstanceMetadata, asking: RequestContext) -> None:
+    """A request without an answer is repeated."""
+    metadata.override = HANG_UP
+
+    def recover(_seconds: float) -> None:
+        metadata.override = None
+
+    assert by_instance(InstanceIdentity(metadata.url), asking._replace(wait=recover)).keys == OURS
+
+
+def test_keys_of_a_machine_that_expire_soon(asking: RequestContext) -> None:
+    """They are not used for longer, although botocore would by default."""
+    with InstanceMetadata(lambda: replace(GIVEN, seconds=400)) as service:
+        issued = by_instance(InstanceIdentity(service.url), asking)
+    assert issued.expires.timestamp() <= time.time() + 400
+
+
+def test_a_profile_changes_nothing(
+    sts: TokenService, asking: RequestContext, token_file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A run with a role ignores what the environment says to AWS's tools."""
+    variables = {"AWS_PROFILE": "nobody", "AWS_ENDPOINT_URL": NOWHERE, "AWS_USE_FIPS_ENDPOINT": "true"}
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    token_services._session.cache_clear()
+    assert by_web_identity(web(sts.url, token_file), asking).keys == OURS
 
 
 def _json(given: Temporary) -> bytes:

@@ -6,6 +6,8 @@ import time
 from pathlib import Path
 
 import pytest
+from tests.harness.http_server import HttpResponse
+from tests.harness.openbao.logins import TokenIssuer
 from tests.harness.storage.gcs_identities import EMAIL, AccountKey, GoogleMetadata
 
 from bao_backup.adapters.storage.server_logins import prove_identity
@@ -18,9 +20,11 @@ AUTH = Auth(method=AuthMethod.GCP, role="backup")
 
 def test_the_identity_of_a_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     """The metadata service is asked for a token that names the role, and the instance."""
-    with GoogleMetadata(identify=lambda audience: f"for.{audience}.signature") as metadata:
+    issuer = TokenIssuer()
+    given = {"http://vault/backup": issuer.issue()}
+    with GoogleMetadata(identify=given.__getitem__) as metadata:
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
-        assert prove_identity(AUTH) == {"jwt": "for.http://vault/backup.signature"}
+        assert prove_identity(AUTH) == {"jwt": given["http://vault/backup"]}
 
 
 def test_the_key_of_a_service_account(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -35,7 +39,9 @@ def test_the_key_of_a_service_account(monkeypatch: pytest.MonkeyPatch, tmp_path:
 
 def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error is one of the login, and its hint is not about a store."""
-    monkeypatch.setenv("GCE_METADATA_HOST", "127.0.0.1:9")
-    with pytest.raises(LoginError, match="the connection was refused") as caught:
-        prove_identity(AUTH)
-    assert "has an identity of the cloud" in caught.value.hint
+    with GoogleMetadata() as metadata:
+        metadata.override = HttpResponse(404)
+        monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
+        with pytest.raises(LoginError, match="it refused") as caught:
+            prove_identity(AUTH)
+    assert "run it on Google Cloud with a service account" in caught.value.hint

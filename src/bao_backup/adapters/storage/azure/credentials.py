@@ -58,7 +58,7 @@ class AzureCredentialProvider(CredentialCache[GrantedAccess]):
 
 
 class AuthorizedRequest(NamedTuple):
-    """A request to authorize, without a body; the URL is escaped and has no query."""
+    """A request to authorize; the URL is escaped and has no query."""
 
     method: str
     url: str
@@ -68,6 +68,8 @@ class AuthorizedRequest(NamedTuple):
     headers: Mapping[str, str] = MappingProxyType({})
     #: The request only applies to a blob with this ETag. Empty: to any blob.
     etag: str = ""
+    #: XML.
+    body: bytes = b""
 
 
 def authorized(
@@ -75,7 +77,7 @@ def authorized(
 ) -> tuple[str, Mapping[str, str]]:
     """The URL with its query, and the headers, of a request."""
     # The signature of a write includes the content type.
-    kind = "" if asked.method == "DELETE" else "application/octet-stream"
+    kind = "" if asked.method == "DELETE" else "application/xml" if asked.body else "application/octet-stream"
     given = {"x-ms-date": f"{moment:%a, %d %b %Y %H:%M:%S} GMT", "x-ms-version": VERSION, **asked.headers}
     headers = {name: given[name] for name in sorted(given)}
     query = urlencode(asked.query, quote_via=quote)
@@ -92,7 +94,8 @@ def authorized(
             resource = f"/{account}{urlsplit(asked.url).path}" + "".join(
                 f"\n{name}:{asked.query[name]}" for name in sorted(asked.query)
             )
-            text = f"{asked.method}\n\n\n\n\n{kind}\n\n\n{asked.etag}\n\n\n\n{lines}{resource}"
+            length = len(asked.body) or ""
+            text = f"{asked.method}\n\n\n{length}\n\n{kind}\n\n\n{asked.etag}\n\n\n\n{lines}{resource}"
             signature = base64.b64encode(hmac.digest(base64.b64decode(key), text.encode(), "sha256"))
             typed = {**typed, "Authorization": f"SharedKey {account}:{signature.decode()}"}
     return (f"{asked.url}?{query}" if query else asked.url), typed

@@ -10,12 +10,16 @@ from __future__ import annotations
 
 import base64
 import binascii
+import json
 from collections.abc import Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
+from shutil import which
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
-from bao_backup.adapters.storage.credentials.user_login import has_file, has_library, home_file, is_allowed
+from bao_backup.adapters.storage.credentials.user_login import home_file, is_allowed
 from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -27,7 +31,7 @@ MACHINE = "http://169.254.169.254"
 SUFFIX = "core.windows.net"
 REMEDY = (
     "give accountKey, connectionString, sasToken or clientSecret beside it, or a workload identity or"
-    " managed identity to the pod or machine; az login needs the extra azure"
+    " managed identity to the pod or machine"
 )
 #: The variables that AKS sets in a pod, and people on a machine.
 VARIABLES = (
@@ -58,6 +62,17 @@ class SharedAccess(NamedTuple):
     def in_words(self) -> str:
         """For people, without the signature."""
         return "a shared access signature"
+
+    @property
+    def end(self) -> datetime | None:
+        """When it or its delegation key expires. None if only a stored access policy says that."""
+        ends = []
+        for name, value in parse_qsl(self.token):
+            if name in {"se", "ske"}:
+                with suppress(ValueError):  # the service refuses it, and says why
+                    end = datetime.fromisoformat(value)
+                    ends.append(end.replace(tzinfo=end.tzinfo or UTC))
+        return min(ends, default=None)
 
 
 class ClientSecret(NamedTuple):
@@ -232,7 +247,17 @@ def _has_login(environment: Mapping[str, str]) -> bool:
         return False
     named = environment.get("AZURE_CONFIG_DIR")
     folder = Path(named) if named else home_file(environment, ".azure")
-    return has_file(folder / "azureProfile.json") and has_library("azure.identity")
+    return (
+        _has_account(folder / "azureProfile.json") and which("az", path=environment.get("PATH")) is not None
+    )
+
+
+def _has_account(profile: Path) -> bool:
+    """The file stays after `az logout`, and must not hide the machine's identity then."""
+    try:
+        return bool(json.loads(profile.read_bytes()).get("subscriptions"))
+    except (OSError, ValueError, AttributeError):
+        return False
 
 
 def _application(given: Mapping[str, str], name: str, doing: str) -> tuple[str, str]:

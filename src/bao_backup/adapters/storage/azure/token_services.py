@@ -1,21 +1,26 @@
-"""Requests tokens for Azure's storage from identity services, and reads their answers.
-
-Sources: Microsoft identity platform documentation, "OAuth 2.0 client credentials flow"; Azure
-documentation, "How to use managed identities on a virtual machine to acquire an access token", and
-"How to use managed identities for App Service".
-"""
+"""Gets tokens of Microsoft Entra ID by azure-identity, for the one identity that `identity` has chosen."""
 
 from __future__ import annotations
 
 import logging
 import re
-import urllib.request
-from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
-from typing import NamedTuple
-from urllib.parse import urlencode
+from collections.abc import Callable
+from datetime import UTC, datetime
+from functools import partial
+from io import BytesIO
+from typing import Any, NamedTuple
 
-import msgspec
+import requests
+import urllib3
+from azure.core.exceptions import ClientAuthenticationError
+from azure.core.pipeline.transport import RequestsTransport
+from azure.identity import (
+    AzureCliCredential,
+    ClientAssertionCredential,
+    ClientSecretCredential,
+    ManagedIdentityCredential,
+)
+from requests.adapters import HTTPAdapter
 
 from bao_backup.adapters.storage.azure.codes import ENTRA, SECRET
 from bao_backup.adapters.storage.azure.credentials import Bearer, GrantedAccess
@@ -27,21 +32,26 @@ from bao_backup.adapters.storage.azure.identity import (
     ManagedIdentity,
 )
 from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
-from bao_backup.adapters.storage.credentials.user_login import load_library
+from bao_backup.adapters.storage.credentials.transport import Transport, none_found, of_machine
+from bao_backup.adapters.storage.credentials.user_login import using
 from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.identity import refused
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
-from bao_backup.core.errors.storage import StorageError, StorageLoginError
+from bao_backup.adapters.storage.http.request import HttpAnswer
+from bao_backup.core.errors.storage import StorageError, StorageLoginError, StorageUnavailableError
 
 #: The scope of the tokens.
 RESOURCE = "https://storage.azure.com/"
-#: Timeouts in seconds. The service of a machine responds at once if it exists.
-TOKEN_SERVICE_TIMEOUT = 10.0
-MACHINE_TIMEOUT = 2.0
+#: Seconds before the machine's service is asked again if it gives no answer. The library repeats the
+#: answers that Azure calls temporary, 404 and 410 among them.
+MACHINE_PAUSES = (1.0, 2.0, 4.0)
 
-_WORD = re.compile(r"[a-z_]{1,64}")
+_WORD = re.compile(r'"error"\s*:\s*"([a-z_]{1,64})"')
 #: The code at the beginning of Microsoft's `error_description`.
 _NUMBER = re.compile(r"\bAADSTS\d{1,8}\b")
+
+# Without a handler, the libraries' warnings would appear on standard error beside our error.
+for _name in ("azure", "msal"):
+    logging.getLogger(_name).addHandler(logging.NullHandler())
 
 
 class Resource(NamedTuple):
@@ -56,13 +66,33 @@ class Resource(NamedTuple):
 STORAGE = Resource(RESOURCE, f"{RESOURCE}.default")
 
 
-class _AzureTokenAnswer(msgspec.Struct):
-    """An answer with a token: `expires_in` in seconds, `expires_on` since 1970; either may be a text."""
+class _Adapter(HTTPAdapter):
+    """A transport as an adapter of requests."""
 
-    access_token: str = ""
-    expires_in: float | str | None = None
-    expires_on: float | str | None = None
-    error: str = ""
+    def __init__(self, transport: Transport) -> None:
+        super().__init__()
+        self._transport = transport
+
+    def send(self, request: Any, *_limits: object, **_options: object) -> requests.Response:
+        answer = self._transport.send(request.method, request.url, request.headers, request.body)
+        raw = urllib3.HTTPResponse(BytesIO(answer.body), answer.headers, answer.status, preload_content=False)
+        return self.build_response(request, raw)
+
+
+class _Http(RequestsTransport):  # type: ignore[misc]  # the library exports it lazily
+    """A transport as that of Azure's library."""
+
+    def __init__(self, transport: Transport) -> None:
+        session = requests.Session()
+        session.trust_env = False
+        session.headers.clear()
+        for scheme in ("http://", "https://"):
+            session.mount(scheme, _Adapter(transport))
+        super().__init__(session=session, session_owner=False)
+        self._wait = transport.asking.wait
+
+    def sleep(self, duration: float) -> None:
+        self._wait(duration)
 
 
 def fetch(
@@ -74,113 +104,80 @@ def fetch(
     match identity:
         case ClientSecret():
             asking.translator.hide(identity.secret)
-            return _by_form(identity, {"client_secret": identity.secret}, asking, resource)
+            # Without the option, it would ask Microsoft's public cloud about any other authority.
+            kind = partial(
+                ClientSecretCredential, client_secret=identity.secret, disable_instance_discovery=True
+            )
+            return _by_application(identity, kind, asking, resource)
         case FederatedToken():
-            form = {
-                "client_assertion_type": "urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
-                "client_assertion": read_token(identity.token_file, asking),
-            }
-            return _by_form(identity, form, asking, resource)
+            token = read_token(identity.token_file, asking)
+            return _by_application(
+                identity, partial(ClientAssertionCredential, func=lambda: token), asking, resource
+            )
         case AzLogin():
-            return _by_az(identity, resource)
+            with using(identity.in_words, asking.translator):
+                return _by_az(identity, resource)
         case ManagedIdentity():
             return _by_machine(identity, asking, resource)
 
 
-def _by_form(
+def _by_application(
     identity: ClientSecret | FederatedToken,
-    proof: Mapping[str, str],
+    kind: Callable[..., Any],
     asking: RequestContext,
     resource: Resource,
 ) -> GrantedAccess:
     url = f"{identity.authority}/{identity.tenant}/oauth2/v2.0/token"
-    doing = f"{asking.doing} as {identity.client} with {url}"
-    form = {
-        "grant_type": "client_credentials",
-        "client_id": identity.client,
-        "scope": resource.scope,
-        **proof,
-    }
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked: https
-        url,
-        data=urlencode(form).encode(),
-        headers={"Content-Type": "application/x-www-form-urlencoded", "Accept": "application/json"},
-        method="POST",
+    transport = Transport(asking, f"{asking.doing} as {identity.client} with {url}")
+    # `CredentialCache` retries.
+    create = partial(kind, identity.tenant, identity.client, authority=identity.authority, retry_total=0)
+    login = partial(_granted, create, transport, resource.scope)
+    return transport.run(login, partial(_refused, transport), "token")
+
+
+def _by_machine(identity: ManagedIdentity, asking: RequestContext, resource: Resource) -> GrantedAccess:
+    """The library finds the service by the same variables as `ambient_identity`."""
+    doing = f"{asking.doing} with the machine's identity of {identity.url}"
+    transport = Transport(asking, doing, nearby=True, pauses=MACHINE_PAUSES)
+    asking.translator.hide(identity.header)
+
+    def refusal(answer: HttpAnswer) -> StorageError:
+        if answer.status == 410:
+            return StorageUnavailableError(doing, "the metadata service is being updated (410)")
+        if answer.status in (400, 403, 404, 405):
+            return none_found(doing, f"it refused ({answer.status})", REMEDY)
+        return _refused(transport, answer)
+
+    create = partial(ManagedIdentityCredential, client_id=identity.client or None)
+    return of_machine(
+        transport, partial(_granted, create, transport, resource.name), refusal, "token", REMEDY
     )
-    answer = ask(request, doing, TOKEN_SERVICE_TIMEOUT, asking.context(), proxy=asking.proxy)
-    return _granted(answer, doing, asking)
 
 
 def _by_az(identity: AzLogin, resource: Resource) -> GrantedAccess:
-    """A token of the person who logged in with az, by Azure's own library."""
+    """A token of the person who logged in with az."""
     doing = f"{identity.doing} with {identity.in_words}"
-    azure = load_library("azure.identity", "azure", doing)
-    errors = load_library("azure.core.exceptions", "azure", doing)
-    # Without a handler, the library's warnings would appear on standard error beside our error.
-    logging.getLogger("azure").addHandler(logging.NullHandler())
     try:
-        given = azure.AzureCliCredential().get_token(resource.scope)
-    except errors.ClientAuthenticationError as error:
+        given = AzureCliCredential(process_timeout=60).get_token(resource.scope)
+    except ClientAuthenticationError as error:
         why = f"it gives no token ({type(error).__name__})"
         raise StorageLoginError(doing, why, hint="log in again: az login") from None
     return GrantedAccess(Bearer(given.token), datetime.fromtimestamp(given.expires_on, UTC))
 
 
-def _by_machine(identity: ManagedIdentity, asking: RequestContext, resource: Resource) -> GrantedAccess:
-    doing = f"{asking.doing} with the machine's identity of {identity.url}"
-    version = "2019-08-01" if identity.header else "2018-02-01"
-    query = {"api-version": version, "resource": resource.name}
-    if identity.client:
-        query["client_id"] = identity.client
-    asking.translator.hide(identity.header)
-    headers = {"X-IDENTITY-HEADER": identity.header} if identity.header else {"Metadata": "true"}
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        f"{identity.url}?{urlencode(query)}", headers=headers
+def _granted(create: Callable[..., Any], transport: Transport, scope: str) -> GrantedAccess:
+    """A new token. The credential is new, too, so that it has none in its own cache."""
+    with create(transport=_Http(transport)) as credential:
+        given = credential.get_token(scope)
+    return GrantedAccess(
+        Bearer(transport.checked(given.token)), datetime.fromtimestamp(given.expires_on, UTC)
     )
-    try:
-        answer = ask(request, doing, MACHINE_TIMEOUT, through_proxy=False)
-    except StorageError as error:
-        # Outside of Azure, this service does not exist: then no credentials are configured at all.
-        raise _none_found(doing, error.why) from error
-    if answer.status in (400, 403, 404, 405):
-        raise _none_found(doing, f"it refused ({answer.status})")
-    return _granted(answer, doing, asking)
 
 
-def _none_found(doing: str, answer: str) -> StorageLoginError:
-    why = f"no credentials were found: none are configured; asked the machine, answer: {answer}"
-    return StorageLoginError(doing, why, hint=REMEDY)
-
-
-def _granted(answer: HttpAnswer, doing: str, asking: RequestContext) -> GrantedAccess:
-    try:
-        given = msgspec.json.decode(answer.body, type=_AzureTokenAnswer)
-    except msgspec.MsgspecError:
-        given = _AzureTokenAnswer()
-    if answer.status != 200:
-        raise _refused(answer, given.error, doing, asking)
-    if not given.access_token or not given.access_token.isprintable():
-        raise StorageLoginError(
-            doing, "the answer contains no token", hint="check which service answers at this address"
-        )
-    return GrantedAccess(Bearer(given.access_token), _end(given))
-
-
-def _end(given: _AzureTokenAnswer) -> datetime | None:
-    try:
-        if given.expires_in is not None:
-            return datetime.now(UTC) + timedelta(seconds=float(given.expires_in))
-        if given.expires_on is not None:
-            return datetime.fromtimestamp(float(given.expires_on), UTC)
-    except (ValueError, OverflowError):
-        return None
-    return None
-
-
-def _refused(answer: HttpAnswer, code: str, doing: str, asking: RequestContext) -> StorageError:
-    code = code if _WORD.fullmatch(code) else ""
-    match = _NUMBER.search(answer.text)
-    number = match.group() if match else ""
-    row = find_row(ENTRA, number, answer.text) or find_row(ENTRA, code, answer.text)
+def _refused(transport: Transport, answer: HttpAnswer) -> StorageError:
+    word, number = _WORD.search(answer.text), _NUMBER.search(answer.text)
+    code = word[1] if word else ""
+    row = find_row(ENTRA, number[0] if number else "", answer.text) or find_row(ENTRA, code, answer.text)
     busy = answer.status == 429 or answer.status >= 500
-    return refused(None if busy else row, SECRET, answer, row.code if row else code, doing, asking.translator)
+    said = row.code if row else code
+    return refused(None if busy else row, SECRET, answer, said, transport.doing, transport.asking.translator)

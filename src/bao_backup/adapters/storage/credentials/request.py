@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import ssl
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.storage import StorageLoginError
 
 
@@ -19,6 +21,10 @@ class RequestContext(NamedTuple):
     translator: Translator
     #: URL of the proxy for services outside of the machine. Empty: that of the environment.
     proxy: str = ""
+    #: Seconds for an answer. A token service may have to ask the token's issuer, and so may that of a pod.
+    timeout: float = 10.0
+    #: Sleeps between attempts.
+    wait: Callable[[float], None] = time.sleep
 
 
 def read_token(file: str, asking: RequestContext) -> str:
@@ -26,13 +32,11 @@ def read_token(file: str, asking: RequestContext) -> str:
     doing = f"{asking.doing} with the token in {file}"
     hint = "mount the token there"
     try:
-        token = Path(file).read_text(encoding="ascii").strip()
+        token = decode_text(Path(file).read_bytes(), "replace").strip()
     except OSError as error:
         why = f"the token file cannot be read: {(error.strerror or 'unreadable').lower()}"
         raise StorageLoginError(doing, why, hint=hint) from error
-    except UnicodeDecodeError as error:
-        raise StorageLoginError(doing, "the token file contains no token", hint=hint) from error
-    if not token or not token.isprintable():
+    if not token or not token.isascii() or not token.isprintable():
         raise StorageLoginError(doing, "the token file contains no token", hint=hint)
     asking.translator.hide(token)
     return token

@@ -6,14 +6,19 @@ own identity, unless somebody sets the variable there.
 
 from __future__ import annotations
 
-import importlib
-import importlib.util
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
-from types import ModuleType
+from typing import TYPE_CHECKING
 
-from bao_backup.core.errors.keys import ExtraMissingError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import USER_LOGIN
+
+if TYPE_CHECKING:  # it loads the storage library, which folders do not need
+    from bao_backup.adapters.storage.errors.translate import Translator
+
+#: They belong to the process, as the variable does: the storage library logs in from its own threads.
+_LISTENERS: list[Callable[[str], None]] = []
 
 
 def is_allowed(environment: Mapping[str, str]) -> bool:
@@ -34,19 +39,24 @@ def has_file(file: Path) -> bool:
         return False
 
 
-def has_library(module: str) -> bool:
-    """Whether a vendor's library is installed. It is not loaded."""
+@contextmanager
+def telling(listener: Callable[[str], None]) -> Iterator[None]:
+    """Call `listener` with the name of a person's login, each time that one is used."""
+    _LISTENERS.append(listener)
     try:
-        return importlib.util.find_spec(module) is not None
-    except ModuleNotFoundError:  # the parent package is missing, too
-        return False
+        yield
+    finally:
+        _LISTENERS.remove(listener)
 
 
-def load_library(module: str, extra: str, doing: str) -> ModuleType:
-    """Import a vendor's library. Raises ExtraMissingError."""
+@contextmanager
+def using(login: str, translator: Translator) -> Iterator[None]:
+    """Log in as a person. Refusals inside, and those of the store later, say how to avoid that login."""
+    translator.other_login = f"to do without {login}, set {USER_LOGIN}=false"
+    for listener in _LISTENERS:
+        listener(login)
     try:
-        return importlib.import_module(module)
-    except ImportError:
-        why = f"the library {module} is not installed"
-        hint = f"install the extra, as pip install '/path/to/bao-backup[{extra}]'"
-        raise ExtraMissingError(doing, why, hint=hint) from None
+        yield
+    except StorageError as error:
+        translator.add_other_login(error)
+        raise

@@ -1,4 +1,4 @@
-"""The subject tokens of external accounts: from a file, from a service, or signed for AWS.
+"""Checks the source of an external account's subject token: a file, a service, or an identity at AWS.
 
 Source: AIP-4117, "External account credentials". A configuration may also name a program that prints a token.
 This is refused: anyone who can write the configuration could execute any program.
@@ -7,29 +7,19 @@ This is refused: anyone who can write the configuration could execute any progra
 from __future__ import annotations
 
 import re
-import urllib.request
 from collections.abc import Mapping
-from datetime import datetime
 from ipaddress import ip_address
-from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
-from urllib.parse import SplitResult, parse_qsl, quote, urlencode, urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 import msgspec
 
-from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
-from bao_backup.adapters.storage.errors.identity import refused
-from bao_backup.adapters.storage.gcs.codes import NOT_GIVEN
-from bao_backup.adapters.storage.http.request import ask
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageLoginError
 
 if TYPE_CHECKING:
     from bao_backup.adapters.storage.s3.identity import Identity as AmazonIdentity
 
-#: Timeouts in seconds. The service of a machine responds at once if it exists.
-TIMEOUT = 5.0
 #: The region of the token service if none is configured. EKS always sets one.
 _ANY_REGION = "us-east-1"
 #: The valid names of headers. RFC 9110, section 5.1, allows some more.
@@ -116,17 +106,6 @@ def choose_subject(
     )
 
 
-def subject_token(subject: Subject, audience: str, asking: RequestContext, now: datetime) -> str:
-    """Get a valid subject token. Raises StorageError if there is none."""
-    match subject:
-        case FileToken():
-            return _read(subject, asking)
-        case ServiceToken():
-            return _ask(subject, asking)
-        case AmazonToken():
-            return _sign(subject, audience, asking, now)
-
-
 def subject_name(subject: Subject) -> str:
     """Name the subject for errors, without its token and without a query."""
     match subject:
@@ -158,7 +137,7 @@ def _field(format_: _Format, name: str, doing: str) -> str:
 def _check_url(url: str, name: str, doing: str) -> None:
     """Require https or an address of this machine: plain HTTP would expose the token."""
     parts = _parts(url)
-    near = parts.scheme == "http" and _is_local(parts.hostname or "")
+    near = parts.scheme == "http" and is_local(url)
     if not parts.hostname or parts.username or parts.fragment or not (parts.scheme == "https" or near):
         # The URL is not shown: it may contain a password.
         raise ConfigurationError(
@@ -180,56 +159,14 @@ def _parts(url: str) -> SplitResult:
         return urlsplit("")
 
 
-def _is_local(host: str) -> bool:
+def is_local(url: str) -> bool:
+    """Whether this is a service of the machine itself."""
+    host = _parts(url).hostname or ""
     try:
         address = ip_address(host)
     except ValueError:
         return host == "localhost"
     return address.is_loopback or address.is_link_local
-
-
-def _read(subject: FileToken, asking: RequestContext) -> str:
-    if not subject.field:
-        return read_token(subject.file, asking)
-    doing = f"{asking.doing} with {subject_name(subject)}"
-    try:
-        body = Path(subject.file).read_bytes()
-    except OSError as error:
-        why = f"the token file cannot be read: {(error.strerror or 'unreadable').lower()}"
-        raise StorageLoginError(doing, why, hint="mount the token there") from error
-    return _token(body, subject.field, doing, asking)
-
-
-def _ask(subject: ServiceToken, asking: RequestContext) -> str:
-    doing = f"{asking.doing} with {subject_name(subject)}"
-    asking.translator.hide(*subject.headers.values())
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        subject.url, headers=dict(subject.headers)
-    )
-    parts = urlsplit(subject.url)
-    context = asking.context() if parts.scheme == "https" else None
-    through = not _is_local(parts.hostname or "")
-    answer = ask(request, doing, TIMEOUT, context, through_proxy=through, proxy=asking.proxy)
-    if answer.status != 200:
-        # The answer is not shown: it may contain a token.
-        raise refused(None, NOT_GIVEN, answer._replace(body=b""), "", doing, asking.translator)
-    return _token(answer.body, subject.field, doing, asking)
-
-
-def _token(body: bytes, field: str, doing: str, asking: RequestContext) -> str:
-    """Extract the token from a file or an answer. `field` is that of `FileToken`."""
-    try:
-        token = msgspec.json.decode(body, type=dict[str, object]).get(field) if field else body.decode()
-    except (msgspec.MsgspecError, UnicodeError):
-        token = None  # the cause could show a part of the token
-    token = token.strip() if isinstance(token, str) else ""
-    if not token or not token.isascii() or not token.isprintable():
-        hint = (
-            f"the token is expected in the field {field} of JSON" if field else "check the credential source"
-        )
-        raise StorageLoginError(doing, "the credential source contains no token", hint=hint)
-    asking.translator.hide(token)
-    return token
 
 
 # --- AWS -----------------------------------------------------------------------------------------
@@ -258,27 +195,3 @@ def _of_amazon(
         raise ConfigurationError(doing, "the AWS region is unknown", hint="set AWS_REGION")
     identity = choose_identity(Target(), {}, region or _ANY_REGION, environment, doing)
     return AmazonToken(source.regional_cred_verification_url, identity, region, metadata)
-
-
-def _sign(subject: AmazonToken, audience: str, asking: RequestContext, now: datetime) -> str:
-    """The signed request in the format of Google's token service: JSON, escaped for a URL."""
-    from bao_backup.adapters.storage.s3.identity import Keys  # noqa: PLC0415
-    from bao_backup.adapters.storage.s3.requests import SignableRequest, sign  # noqa: PLC0415
-    from bao_backup.adapters.storage.s3.token_services import fetch, instance_region  # noqa: PLC0415
-
-    identity = subject.identity
-    keys = identity if isinstance(identity, Keys) else fetch(identity, asking).keys
-    asking.translator.hide(*keys)
-    region = subject.region or instance_region(subject.metadata, asking)
-    url = subject.url.replace("{region}", region)
-    parts = urlsplit(url)
-    query = urlencode(sorted(parse_qsl(parts.query)), quote_via=quote)
-    # Google requires this header. It binds the request to this audience.
-    headers = {"x-goog-cloud-target-resource": audience}
-    request = SignableRequest("POST", parts.netloc, parts.path or "/", query, b"", headers)
-    signed = sign(keys, request, region, now, service="sts")
-    names = {"authorization": "Authorization"}
-    told = [{"key": names.get(key, key), "value": value} for key, value in signed.items()]
-    token = quote(msgspec.json.encode({"url": url, "method": "POST", "headers": told}), safe="")
-    asking.translator.hide(token)
-    return token

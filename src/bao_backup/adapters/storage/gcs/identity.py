@@ -10,44 +10,37 @@ import base64
 import json
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from bao_backup.adapters.storage.credentials.user_login import (
-    has_library,
-    home_file,
-    is_allowed,
-    load_library,
-)
+from bao_backup.adapters.storage.credentials.user_login import home_file, is_allowed
 from bao_backup.adapters.storage.gcs.external_account import CredentialSource, Subject, choose_subject
 from bao_backup.adapters.storage.http.connection import split_endpoint
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import ExtraMissingError
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
+    from google.auth.crypt import Signer
 
 #: The metadata service of Google's machines and pods. `GCE_METADATA_HOST` can replace it.
 METADATA_HOST = "metadata.google.internal"
 VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
-EXTRA = "install the extra, as pip install '/path/to/bao-backup[gcp]', or use a workload identity"
 #: The types of the files that gcloud writes for a person.
 _OF_PEOPLE = ("authorized_user", "external_account_authorized_user", "impersonated_service_account")
 #: The hint for every invalid credentials file.
 WHOLE_FILE = "give the JSON file as Google made it: whole and unchanged, and not the private key alone"
-REMEDY = (
-    f"give credentials.json beside it, or {VARIABLE}, or a workload identity to the pod; gcloud's login needs"
-    " the extra gcp"
-)
+REMEDY = f"give credentials.json beside it, or {VARIABLE}, or a workload identity to the pod"
+#: Further fields of an external account that google-auth gets. None names a program or a URL.
+_OPTIONS = ("service_account_impersonation", "workforce_pool_user_project", "client_id", "client_secret")
 
 
 class ServiceAccount(NamedTuple):
     """A service account and one of its keys."""
 
     email: str
-    key_id: str
-    key: RSAPrivateKey
+    signer: Signer
 
     @property
     def in_words(self) -> str:
@@ -64,6 +57,7 @@ class ExternalAccount(NamedTuple):
     subject: Subject
     #: The service account to impersonate. Empty: none.
     impersonation_url: str
+    options: Mapping[str, Any] = MappingProxyType({})
 
     @property
     def in_words(self) -> str:
@@ -85,8 +79,8 @@ class Machine(NamedTuple):
 class GcloudLogin(NamedTuple):
     """The login of a person by `gcloud auth application-default login`, if `user_login` allows it."""
 
-    #: The action, for errors.
-    doing: str
+    #: The content of its file.
+    info: Mapping[str, Any]
 
     @property
     def in_words(self) -> str:
@@ -123,13 +117,12 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
     """
     text, name = credentials.get("credentials.json", ""), "credentials.json"
     file = environment.get(VARIABLE, "").strip()
-    if not text and _has_login(environment, file):
-        load_library("google.auth", "gcp", doing)
-        return GcloudLogin(doing)
+    if not text and (login := _login(environment, file, doing)):
+        return login
     if not text and file:
         name = f"{VARIABLE}, {file},"
         try:
-            text = Path(file).read_text(encoding="utf-8", errors="replace")
+            text = decode_text(Path(file).read_bytes(), "replace")
         except OSError as error:
             why = f"{name} cannot be read: {(error.strerror or 'unreadable').lower()}"
             raise ConfigurationError(doing, why) from error
@@ -137,29 +130,40 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
         return _of_file(text, name, environment, doing)
     host = environment.get("GCE_METADATA_HOST", "").strip() or METADATA_HOST
     split_endpoint(f"http://{host}", "GCE_METADATA_HOST")
-    return Machine(f"http://{host}/computeMetadata/v1/instance/service-accounts/default/token")
+    return Machine(f"http://{host}")
 
 
-def _has_login(environment: Mapping[str, str], file: str) -> bool:
-    """Whether a person has logged in with gcloud, and that login may be used."""
+def _login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin | None:
+    """The login of a person by gcloud, if there is one, and it may be used."""
     if not is_allowed(environment):
-        return False
+        return None
     folder = environment.get("CLOUDSDK_CONFIG")
     usual = Path(folder) if folder else home_file(environment, ".config", "gcloud")
-    if not file and not has_library("google.auth"):
-        return False
     try:
-        text = Path(file or usual / "application_default_credentials.json").read_text(encoding="utf-8")
-        return json.loads(text).get("type") in _OF_PEOPLE
+        text = decode_text(Path(file or usual / "application_default_credentials.json").read_bytes())
+        info = json.loads(text)
+        kind, source = info.get("type"), info.get("source_credentials", {}).get("credential_source", {})
     except (OSError, ValueError, AttributeError):
-        return False  # errors in an explicitly named file are reported when it is read
+        return None  # errors in an explicitly named file are reported when it is read
+    if source:  # the account that impersonates another is an external one
+        choose_subject(_source(source, doing), "the login of gcloud", environment, doing)
+    return GcloudLogin(info) if kind in _OF_PEOPLE else None
+
+
+def _source(source: object, doing: str) -> CredentialSource:
+    try:
+        return msgspec.convert(source, type=CredentialSource)
+    except msgspec.MsgspecError:
+        why = "the login of gcloud has an invalid credential_source"
+        raise ConfigurationError(doing, why, hint=WHOLE_FILE) from None
 
 
 def _of_file(
     text: str, name: str, environment: Mapping[str, str], doing: str
 ) -> ServiceAccount | ExternalAccount:
     try:
-        given = msgspec.convert(_parsed(text), type=_Credentials)
+        info = _parsed(text)
+        given = msgspec.convert(info, type=_Credentials)
     except (msgspec.MsgspecError, ValueError):
         # The cause could show a part of the credentials.
         raise ConfigurationError(
@@ -169,7 +173,8 @@ def _of_file(
         case "service_account":
             return _service_account(given, name, doing)
         case "external_account":
-            return _external_account(given, name, environment, doing)
+            options = {field: info[field] for field in _OPTIONS if field in info}
+            return _external_account(given, name, environment, doing)._replace(options=options)
     raise ConfigurationError(
         doing,
         f"{name} has an unknown type",
@@ -177,7 +182,7 @@ def _of_file(
     )
 
 
-def _parsed(text: str) -> object:
+def _parsed(text: str) -> Any:
     """The JSON of the file. It may be encoded in base64 once more. Raises ValueError.
 
     `strict=False`: some editors and terminals break the lines inside its texts.
@@ -192,18 +197,28 @@ def _parsed(text: str) -> object:
 def _service_account(given: _Credentials, name: str, doing: str) -> ServiceAccount:
     if not given.client_email:
         raise ConfigurationError(doing, f"{name} has no client_email", hint=WHOLE_FILE)
-    try:
-        from bao_backup.adapters.storage.http.jwt import read_key  # noqa: PLC0415 - an extra
-    except ImportError as error:
-        why = f"{name} is a service account's key, and the library cryptography is not installed"
-        raise ExtraMissingError(doing, why, hint=EXTRA) from error
+    email, key_id = ("".join(text.split()) for text in (given.client_email, given.private_key_id))
     try:
         # A PEM contains no backslash. Templates and shells sometimes escape line ends twice.
-        key = read_key(given.private_key.replace("\\n", "\n"))
+        return ServiceAccount(email, _signer(given.private_key.replace("\\n", "\n"), key_id))
     except ValueError as error:
         raise ConfigurationError(doing, f"{name}: {error}", hint=WHOLE_FILE) from None
-    email, key_id = ("".join(text.split()) for text in (given.client_email, given.private_key_id))
-    return ServiceAccount(email, key_id, key)
+
+
+def _signer(pem: str, key_id: str) -> Signer:
+    """Raises ValueError, which does not contain the key."""
+    from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - only for a key
+    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey  # noqa: PLC0415
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415
+    from google.auth.crypt import RSASigner  # noqa: PLC0415
+
+    try:
+        key = load_pem_private_key(pem.encode(), None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        raise ValueError("the private key is incomplete or invalid") from None
+    if not isinstance(key, RSAPrivateKey) or key.key_size < 2048:
+        raise ValueError("the private key is not an RSA key of a supported size")
+    return RSASigner(key, key_id)
 
 
 def _external_account(

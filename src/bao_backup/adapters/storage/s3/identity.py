@@ -7,11 +7,13 @@ Source: AWS SDKs and Tools Reference Guide, "Standardized credential providers".
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import os
+from collections.abc import Iterator, Mapping
 from datetime import datetime
+from pathlib import Path
 from typing import NamedTuple
 
-from bao_backup.adapters.storage.credentials.user_login import has_file, has_library, home_file, is_allowed
+from bao_backup.adapters.storage.credentials.user_login import has_file, home_file, is_allowed
 from bao_backup.adapters.storage.s3.addresses import (
     TokenService,
     container_service,
@@ -24,9 +26,11 @@ from bao_backup.core.storage.settings import find_credentials
 
 REMEDY = (
     "give accessKeyId and secretAccessKey (or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), roleArn with a"
-    " token file, or an identity to the pod or machine; a profile of AWS's tools needs the extra aws"
+    " token file, or an identity to the pod or machine"
 )
 VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
+#: How the usual settings of a profile begin that say nothing about a login.
+_PREFERENCES = ("region", "output", "cli_", "s3", "retry_mode", "max_attempts")
 
 
 class Keys(NamedTuple):
@@ -180,20 +184,42 @@ def _web_identity(
 
 
 def has_profile(environment: Mapping[str, str]) -> bool:
-    """Whether a person's AWS profile may be used, and there is one. Only boto3 can read it."""
+    """Whether a person's AWS profile may be used, and there is one."""
     if not is_allowed(environment):
         return False
-    if environment.get("AWS_PROFILE"):
+    if _named_profile(environment):
         return True
-    named = environment.get("AWS_CONFIG_FILE") or environment.get("AWS_SHARED_CREDENTIALS_FILE")
-    files = (home_file(environment, ".aws", name) for name in ("config", "credentials"))
-    return (bool(named) or any(map(has_file, files))) and has_library("boto3")
+    return any(map(has_file, _files(environment)))
+
+
+def _files(environment: Mapping[str, str]) -> Iterator[Path]:
+    for variable, name in (("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")):
+        named = environment.get(variable)
+        yield Path(os.path.expanduser(named)) if named else home_file(environment, ".aws", name)
 
 
 def _profile(target: Target, region: str, environment: Mapping[str, str]) -> Profile | None:
-    if not has_profile(environment):
+    name = _named_profile(environment)
+    if not has_profile(environment) or not (name or target.role_arn or _has_default_login(environment)):
         return None
-    return Profile(environment.get("AWS_PROFILE", ""), target.role_arn, region)
+    return Profile(name, target.role_arn, region)
+
+
+def _named_profile(environment: Mapping[str, str]) -> str:
+    return environment.get("AWS_DEFAULT_PROFILE") or environment.get("AWS_PROFILE", "")
+
+
+def _has_default_login(environment: Mapping[str, str]) -> bool:
+    """Whether the default profile has more than preferences, as it often has not on a machine with a role."""
+    import configparser  # noqa: PLC0415 - only for a person
+
+    files = configparser.RawConfigParser()
+    try:
+        files.read(_files(environment))
+    except (configparser.Error, UnicodeError):
+        return True  # botocore says what is wrong
+    sections = (files[name] for name in ("default", "profile default") if files.has_section(name))
+    return any(not key.startswith(_PREFERENCES) for section in sections for key in section)
 
 
 def _ambient(environment: Mapping[str, str], doing: str) -> ContainerIdentity | InstanceIdentity:

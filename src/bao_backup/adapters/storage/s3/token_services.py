@@ -1,22 +1,35 @@
-"""Requests temporary keys for S3 from identity services, and reads their answers."""
+"""Gets temporary keys for S3 by botocore, from the one source that `identity` has chosen."""
 
 from __future__ import annotations
 
+import os
 import re
-import urllib.request
 from base64 import urlsafe_b64decode
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from urllib.parse import quote, urlencode
+from functools import cache, partial
+from threading import Lock
+from types import SimpleNamespace
+from typing import Any
 
 import msgspec
+from botocore import UNSIGNED
+from botocore.awsrequest import AWSPreparedRequest, AWSResponse
+from botocore.config import Config
+from botocore.session import Session
+from botocore.utils import (
+    ContainerMetadataFetcher,
+    InstanceMetadataFetcher,
+    InstanceMetadataRegionFetcher,
+    parse_timestamp,
+)
 
 from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
+from bao_backup.adapters.storage.credentials.transport import Transport, none_found, of_machine
+from bao_backup.adapters.storage.credentials.user_login import using
 from bao_backup.adapters.storage.errors.codes import CodeRow, find_row
 from bao_backup.adapters.storage.errors.identity import EXPIRED, refused
-from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
-from bao_backup.adapters.storage.http.xml import read_xml
+from bao_backup.adapters.storage.http.request import HttpAnswer
 from bao_backup.adapters.storage.s3.codes import PARAMETER, POD_IDENTITY, POD_ROLE, ROLE, TOKEN_SERVICE
 from bao_backup.adapters.storage.s3.identity import (
     REMEDY,
@@ -27,6 +40,7 @@ from bao_backup.adapters.storage.s3.identity import (
     Profile,
     WebIdentity,
 )
+from bao_backup.adapters.storage.s3.profile import fetch_profile
 from bao_backup.core.errors.storage import (
     StorageError,
     StorageLoginError,
@@ -34,19 +48,27 @@ from bao_backup.core.errors.storage import (
     StorageUnreachableError,
 )
 
-#: Timeouts in seconds. The token service may have to ask the token's issuer. The others are local.
-TOKEN_SERVICE_TIMEOUT = 10.0
-CONTAINER_TIMEOUT = 5.0
-INSTANCE_TIMEOUT = 2.0
-#: The lifetime of a metadata token in seconds. Each one is used for three requests.
-METADATA_TOKEN_TTL = "60"  # noqa: S105 - a time
+#: Seconds before the machine's service is asked again. Everybody who forgot the keys waits for them.
+INSTANCE_PAUSES = (0.5,)
 
 _CODE = re.compile(r"<Code>([A-Za-z.]{1,64})</Code>")
-_WORD = re.compile(r"[A-Za-z.]{1,64}")
+_INSTANCE_CODE = re.compile(r'"Code"\s*:\s*"(?!Success")([A-Za-z.]{1,64})"')
 _REGION = re.compile(r"[a-z0-9-]{1,32}")
 #: The agent of EKS quotes the error of its service like this.
 _EXCEPTION = re.compile(r"\b([A-Z][A-Za-z]{1,60}Exception)\b")
-_HOPS = "in a container the instance's metadata hop limit has to be 2"
+_INSTANCE_REMEDY = f"{REMEDY}; in a container the instance's metadata hop limit has to be 2"
+#: What AWS's variables must not change. `CredentialCache` retries, and compatible stores have other limits
+#: for names than Amazon.
+_CLIENT = Config(
+    signature_version=UNSIGNED,
+    retries={"total_max_attempts": 1, "mode": "standard"},
+    parameter_validation=False,
+    defaults_mode="legacy",
+    use_fips_endpoint=False,
+    use_dualstack_endpoint=False,
+)
+#: A session is not safe for several threads.
+_SESSION_LOCK = Lock()
 
 
 class _Claims(msgspec.Struct):
@@ -55,15 +77,16 @@ class _Claims(msgspec.Struct):
     exp: float | None = None
 
 
-class _AwsKeysAnswer(msgspec.Struct, rename="pascal"):
-    """The answer of the service of a container or an instance."""
+class _Http:
+    """A transport as botocore's HTTP session."""
 
-    access_key_id: str = ""
-    secret_access_key: str = ""
-    token: str = ""
-    expiration: str = ""
-    #: Only for an instance: "Success", or the reason why there are no keys.
-    code: str = "Success"
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def send(self, request: AWSPreparedRequest, **_event: object) -> AWSResponse:
+        answer = self._transport.send(request.method, request.url, request.headers, request.body)
+        body = SimpleNamespace(stream=lambda: [answer.body])
+        return AWSResponse(request.url, answer.status, answer.headers, body)
 
 
 def fetch(
@@ -77,9 +100,8 @@ def fetch(
         case WebIdentity():
             return by_web_identity(identity, asking)
         case Profile():
-            from bao_backup.adapters.storage.s3.profile import fetch_profile  # noqa: PLC0415 - a person's
-
-            return fetch_profile(identity, asking.doing)
+            with using(identity.in_words, asking.translator):
+                return fetch_profile(identity, asking.doing)
         case ContainerIdentity():
             return by_container(identity, asking)
         case InstanceIdentity():
@@ -87,117 +109,117 @@ def fetch(
 
 
 def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys:
-    """Exchange the token in the file for keys of the role (AssumeRoleWithWebIdentity)."""
+    """Exchange the token in the file for keys of the role."""
     token = read_token(identity.token_file, asking)
-    form = {
-        "Action": "AssumeRoleWithWebIdentity",
-        "Version": "2011-06-15",
-        "RoleArn": identity.role,
-        "RoleSessionName": identity.session,
-        "WebIdentityToken": token,
-    }
-    # The token is in the body, since URLs appear in logs.
-    headers = {"Content-Type": "application/x-www-form-urlencoded", "Accept": "application/xml"}
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        identity.service.url, urlencode(form).encode(), headers, method="POST"
-    )
-    doing = f"{asking.doing} as {identity.role} with {identity.service.url}"
+    transport = Transport(asking, f"{asking.doing} as {identity.role} with {identity.service.url}")
+
+    def assume() -> IssuedKeys:
+        with _SESSION_LOCK:
+            # The request is not signed, and the transport has the CAs: region and `verify` do not matter.
+            client = _session().create_client(
+                "sts", "us-east-1", endpoint_url=identity.service.url, verify=True, config=_CLIENT
+            )
+        client.meta.events.register("before-send", _Http(transport).send)
+        given = client.assume_role_with_web_identity(
+            RoleArn=identity.role, RoleSessionName=identity.session, WebIdentityToken=token
+        )["Credentials"]
+        return _issued(given, "AccessKeyId", "SecretAccessKey", "SessionToken", "Expiration")
+
     try:
-        answer = ask(request, doing, TOKEN_SERVICE_TIMEOUT, asking.context(), proxy=asking.proxy)
+        return transport.run(assume, partial(_role_refused, transport, token), "keys")
     except StorageUnreachableError as error:
         hint = "check AWS_ENDPOINT_URL_STS or spec.backup.target.s3.stsEndpoint, DNS and network policies"
-        raise StorageUnreachableError(doing, error.why, hint=hint, details=error.details) from error
-    if answer.status != 200:
-        raise _refused(answer, doing, token, asking.translator)
-    return _from_xml(answer, doing)
+        raise StorageUnreachableError(error.doing, error.why, hint=hint, details=error.details) from error
 
 
 def by_container(identity: ContainerIdentity, asking: RequestContext) -> IssuedKeys:
     """The keys of this container (Amazon ECS, EKS Pod Identity)."""
     token = read_token(identity.token_file, asking) if identity.token_file else identity.token
-    headers = {"Accept": "application/json"} | ({"Authorization": token} if token else {})
-    request = urllib.request.Request(identity.url, headers=headers)  # noqa: S310 - the scheme was checked
-    doing = f"{asking.doing} with the container's keys of {_shown(identity.url)}"
-    context = asking.context() if identity.url.startswith("https:") else None
-    try:
-        answer = ask(request, doing, CONTAINER_TIMEOUT, context, through_proxy=False)
-    except StorageUnreachableError as error:
-        hint = "check that the agent runs (eks-pod-identity-agent, or that of ECS), and can be reached"
-        raise StorageUnreachableError(doing, error.why, hint=hint, details=error.details) from error
-    if answer.status != 200:
+    doing = f"{asking.doing} with the container's keys of {identity.url.partition('?')[0]}"
+    transport = Transport(asking, doing, nearby=True)
+
+    def ask_agent() -> IssuedKeys:
+        agent = ContainerMetadataFetcher(_Http(transport), asking.wait)
+        given = agent.retrieve_full_uri(identity.url, {"Authorization": token} if token else None)
+        return _issued(given, "AccessKeyId", "SecretAccessKey", "Token", "Expiration")
+
+    def refusal(answer: HttpAnswer) -> StorageError:
         match = _EXCEPTION.search(answer.text)
         row = find_row(POD_IDENTITY, match.group(1) if match else "", answer.text)
         # The answer is not shown: it may contain a token.
         bare = answer._replace(body=b"")
-        raise refused(row, POD_ROLE, bare, row.code if row else "", doing, asking.translator)
-    return _from_json(answer, doing)
+        return refused(row, POD_ROLE, bare, row.code if row else "", doing, asking.translator)
+
+    try:
+        return transport.run(ask_agent, refusal, "keys")
+    except StorageUnreachableError as error:
+        hint = "check that the agent runs (eks-pod-identity-agent, or that of ECS), and can be reached"
+        raise StorageUnreachableError(doing, error.why, hint=hint, details=error.details) from error
 
 
 def by_instance(identity: InstanceIdentity, asking: RequestContext) -> IssuedKeys:
-    """The keys of this machine's role, only from version 2 of the metadata service.
-
-    Raises StorageLoginError if there is no such service or no role.
-    """
+    """The keys of this machine's role. Raises StorageLoginError if there is no such service or no role."""
     doing = f"{asking.doing} with the machine's keys of {identity.url}"
-    head = _metadata_token(identity, doing, asking)
-    folder = "/latest/meta-data/iam/security-credentials/"
-    roles = _metadata(identity, folder, head, doing).text.split()
-    if not roles:
-        raise _none_found(doing, "no role is attached to the machine")
-    return _from_json(_metadata(identity, folder + quote(roles[0]), head, doing), doing)
+    transport = Transport(asking, doing, nearby=True, pauses=INSTANCE_PAUSES)
+
+    def ask_machine() -> IssuedKeys:
+        given = _metadata(InstanceMetadataFetcher, identity.url, transport).retrieve_iam_role_credentials()
+        if not given and transport.answer and (code := _INSTANCE_CODE.search(transport.answer.text)):
+            why = f"the machine's role provides no keys ({code[1]})"
+            raise StorageLoginError(doing, why, hint="check the role's trust policy")
+        return _issued(given, "access_key", "secret_key", "token", "expiry_time")
+
+    return of_machine(transport, ask_machine, partial(_machine_refused, doing), "keys", _INSTANCE_REMEDY)
 
 
 def instance_region(url: str, asking: RequestContext) -> str:
-    """The region of this machine, from its metadata service. Raises StorageLoginError."""
-    identity = InstanceIdentity(url)
+    """The region of this machine, from its metadata service. Raises StorageError."""
     doing = f"{asking.doing} in the machine's region of {url}"
-    head = _metadata_token(identity, doing, asking)
-    region = _metadata(identity, "/latest/meta-data/placement/region", head, doing).text.strip()
-    if not _REGION.fullmatch(region):
+    transport = Transport(asking, doing, nearby=True, pauses=INSTANCE_PAUSES)
+    fetcher = _metadata(InstanceMetadataRegionFetcher, url, transport)
+    refusal = partial(_machine_refused, doing)
+    region = of_machine(transport, fetcher.retrieve_region, refusal, "region", _INSTANCE_REMEDY)
+    if not isinstance(region, str) or not _REGION.fullmatch(region):
         raise StorageLoginError(doing, "the answer is not a region", hint="set AWS_REGION")
     return region
 
 
-def _metadata_token(identity: InstanceIdentity, doing: str, asking: RequestContext) -> dict[str, str]:
-    """The header with a token for the metadata service."""
-    head = {"X-aws-ec2-metadata-token-ttl-seconds": METADATA_TOKEN_TTL}
-    token = _metadata(identity, "/latest/api/token", head, doing, method="PUT").text.strip()
-    asking.translator.hide(token)
-    return {"X-aws-ec2-metadata-token": token}
+@cache
+def _session() -> Session:
+    """A session that reads no profile. It is kept because it loads large tables."""
+    nowhere, off = (None, None, os.devnull, None), (None, None, None, None)
+    files = dict.fromkeys(("config_file", "credentials_file"), nowhere)
+    return Session(files | dict.fromkeys(("profile", "data_path", "csm_enabled"), off))
 
 
-def _metadata(
-    identity: InstanceIdentity, path: str, headers: Mapping[str, str], doing: str, method: str = "GET"
-) -> HttpAnswer:
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        identity.url + path, headers=dict(headers), method=method
-    )
-    try:
-        answer = ask(request, doing, INSTANCE_TIMEOUT, through_proxy=False)
-    except StorageError as error:
-        # Outside of EC2, this service does not exist: then no credentials are configured at all.
-        raise _none_found(doing, error.why) from error
-    if answer.status == 404 and method == "GET":
-        raise _none_found(doing, "no role is attached to the machine")
-    if answer.status in (400, 401, 403, 404, 405):
-        raise _none_found(doing, f"it refused ({answer.status})")
-    _check_service(answer, doing, "it refused")
-    return answer
+def _metadata(kind: Any, url: str, transport: Transport) -> Any:
+    """A client of the metadata service, for its version 2 alone."""
+    config = {
+        "ec2_metadata_v1_disabled": True,
+        # botocore adds up to 600 s to this, and postpones an expiry that is nearer than the sum.
+        # `CredentialCache` needs the true one.
+        "ec2_credential_refresh_window": -600,
+    }
+    fetcher = kind(base_url=url, env={}, config=config)
+    fetcher._session = _Http(transport)  # noqa: SLF001 - its own would go through a proxy
+    return fetcher
 
 
-def _none_found(doing: str, answer: str) -> StorageLoginError:
-    why = f"no credentials were found: none are configured; asked the machine, answer: {answer}"
-    return StorageLoginError(doing, why, hint=f"{REMEDY}; {_HOPS}")
+def _machine_refused(doing: str, answer: HttpAnswer) -> StorageError:
+    if answer.status == 429 or answer.status >= 500:
+        return StorageUnavailableError(doing, f"the credential service is unavailable ({answer.status})")
+    why = "no role is attached to the machine" if answer.status == 404 else "it refused"
+    return none_found(doing, f"{why} ({answer.status})", _INSTANCE_REMEDY)
 
 
-def _refused(answer: HttpAnswer, doing: str, token: str, translator: Translator) -> StorageError:
+def _role_refused(transport: Transport, token: str, answer: HttpAnswer) -> StorageError:
     match = _CODE.search(answer.text)
     code = match.group(1) if match else ""
     row = find_row(TOKEN_SERVICE, code, answer.text)
     meaning = row.meaning if row else ROLE
     if answer.status < 500 and meaning in (ROLE, PARAMETER) and _has_expired(token):
         row = CodeRow(answer.status, code, EXPIRED)  # MinIO has no special code for an expired token
-    return refused(row, ROLE, answer, code, doing, translator)
+    return refused(row, ROLE, answer, code, transport.doing, transport.asking.translator)
 
 
 def _has_expired(token: str) -> bool:
@@ -210,53 +232,12 @@ def _has_expired(token: str) -> bool:
     return claims.exp is not None and claims.exp < datetime.now(UTC).timestamp()
 
 
-def _check_service(answer: HttpAnswer, doing: str, why: str) -> None:
-    if answer.status == 429 or answer.status >= 500:
-        raise StorageUnavailableError(doing, f"the credential service is unavailable ({answer.status})")
-    if answer.status != 200:
-        raise StorageLoginError(doing, f"{why} ({answer.status})", hint=REMEDY)
-
-
-def _from_xml(answer: HttpAnswer, doing: str) -> IssuedKeys:
-    try:
-        given = read_xml(answer.body).find(".//Credentials")
-    except ValueError:
-        given = None
-
-    def text(name: str) -> str:
-        return "" if given is None else given.findtext(name, "").strip()
-
-    keys = Keys(text("AccessKeyId"), text("SecretAccessKey"), text("SessionToken") or None)
-    return _issued(keys, text("Expiration"), doing)
-
-
-def _from_json(answer: HttpAnswer, doing: str) -> IssuedKeys:
-    try:
-        given = msgspec.json.decode(answer.body, type=_AwsKeysAnswer)
-    except msgspec.MsgspecError:
-        given = _AwsKeysAnswer()
-    if given.code != "Success":
-        said = f" ({given.code})" if _WORD.fullmatch(given.code) else ""
-        raise StorageLoginError(
-            doing, f"the machine's role provides no keys{said}", hint="check the role's trust policy"
-        )
-    keys = Keys(given.access_key_id, given.secret_access_key, given.token or None)
-    return _issued(keys, given.expiration, doing)
-
-
-def _issued(keys: Keys, expiration: str, doing: str) -> IssuedKeys:
-    try:
-        expires = datetime.fromisoformat(expiration) if expiration else None
-    except ValueError:
-        expires, keys = None, Keys("", "", None)
+def _issued(given: Mapping[str, Any], key: str, secret: str, token: str, end: str) -> IssuedKeys:
+    """The keys in botocore's result, by the names of its fields. Raises KeyError or ValueError."""
+    keys = Keys(given[key].strip(), given[secret].strip(), (given.get(token) or "").strip() or None)
     if not keys.key or not keys.secret:
-        raise StorageLoginError(
-            doing, "the answer contains no keys", hint="check which service answers at this address"
-        )
-    if expires is not None and expires.tzinfo is None:
-        expires = expires.replace(tzinfo=UTC)
-    return IssuedKeys(keys, expires)
-
-
-def _shown(url: str) -> str:
-    return url.partition("?")[0]
+        raise ValueError("no keys")
+    expires = given.get(end) or None
+    if expires is not None and not isinstance(expires, datetime):
+        expires = parse_timestamp(expires)
+    return IssuedKeys(keys, expires and expires.replace(tzinfo=expires.tzinfo or UTC).astimezone(UTC))

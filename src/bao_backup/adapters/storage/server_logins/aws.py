@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 from base64 import b64encode
 from collections.abc import Mapping
-from datetime import UTC, datetime
 from functools import partial
 
 import msgspec
@@ -17,10 +16,10 @@ from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import trusting
-from bao_backup.adapters.storage.s3.addresses import amazon_domain
+from bao_backup.adapters.storage.s3.endpoints import amazon_url
 from bao_backup.adapters.storage.s3.identity import REMEDY, Keys, choose_identity
 from bao_backup.adapters.storage.s3.open import authorities_of
-from bao_backup.adapters.storage.s3.requests import SignableRequest, sign
+from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.adapters.storage.s3.token_services import fetch
 from bao_backup.adapters.storage.server_logins.hints import with_hint
 from bao_backup.core.documents.auth import Auth
@@ -42,15 +41,15 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
     Raises StorageError if there are no keys, and ConfigurationError.
     """
     region = auth.region or GLOBAL_REGION
-    host = f"sts.{region}.{amazon_domain(region)}" if auth.region else "sts.amazonaws.com"
+    # The server decides about FIPS: it sends the request to the endpoint that it is configured with.
+    url = f"{amazon_url('sts', region, {})}/" if auth.region else "https://sts.amazonaws.com/"
     headers = {"content-type": _FORM}
     if auth.audience:
         headers["x-vault-aws-iam-server-id"] = auth.audience
-    request = SignableRequest("POST", host, "/", "", _QUESTION, headers)
-    signed = sign(_keys(region, doing), request, region, datetime.now(UTC), service="sts")
+    signed = sign(_keys(region, doing), SignableRequest("POST", url, _QUESTION, headers), region, "sts")
     return {
-        "iam_http_request_method": request.method,
-        "iam_request_url": b64encode(f"https://{host}/".encode()).decode(),
+        "iam_http_request_method": "POST",
+        "iam_request_url": b64encode(url.encode()).decode(),
         "iam_request_body": b64encode(_QUESTION).decode(),
         "iam_request_headers": b64encode(msgspec.json.encode(signed)).decode(),
     }

@@ -7,7 +7,6 @@ Service".
 from __future__ import annotations
 
 import os
-import urllib.request
 from collections.abc import Mapping
 from functools import partial
 from urllib.parse import urlsplit
@@ -16,12 +15,12 @@ import msgspec
 
 from bao_backup.adapters.storage.azure.credentials import Bearer
 from bao_backup.adapters.storage.azure.identity import REMEDY, ManagedIdentity, ambient_identity
-from bao_backup.adapters.storage.azure.token_services import MACHINE_TIMEOUT, Resource, fetch
+from bao_backup.adapters.storage.azure.token_services import Resource, fetch
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.transport import Transport
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import trusting
-from bao_backup.adapters.storage.http.request import ask
 from bao_backup.adapters.storage.server_logins.hints import with_hint
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.storage import StorageError
@@ -57,18 +56,16 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
         access = CredentialCache(partial(fetch, identity, asking, resource), translator).current().access
     assert isinstance(access, Bearer)  # noqa: S101 - the others are keys of a store
     if isinstance(identity, ManagedIdentity) and not identity.header:
-        return {"jwt": access.token, **_names(identity.url, doing)}
+        return {"jwt": access.token, **_names(identity.url, asking)}
     return {"jwt": access.token}
 
 
-def _names(url: str, doing: str) -> Mapping[str, str]:
+def _names(url: str, asking: RequestContext) -> Mapping[str, str]:
     """The names of this machine. A role that is bound to a group or subscription needs them."""
     parts = urlsplit(url)
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        f"{parts.scheme}://{parts.netloc}{_INSTANCE}", headers={"Metadata": "true"}
-    )
+    transport = Transport(asking, f"{asking.doing} with the machine's names", nearby=True, pauses=(1.0,))
     try:
-        answer = ask(request, f"{doing} with the machine's names", MACHINE_TIMEOUT, through_proxy=False)
+        answer = transport.send("GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE}", {"Metadata": "true"})
         found = msgspec.json.decode(answer.body, type=_Instance)
     except (StorageError, msgspec.MsgspecError):
         return {}  # proxies for pods only have tokens, and most roles need no names

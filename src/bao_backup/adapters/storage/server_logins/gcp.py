@@ -1,24 +1,25 @@
 """The proof for the login method `gcp`: a token of Google, or of a service account's key, for one role.
 
-Sources: Vault documentation, "Google Cloud auth method", login; Google Cloud documentation, "Verify the
-identity of instances".
+Source: Vault documentation, "Google Cloud auth method", login.
 """
 
 from __future__ import annotations
 
 import os
-import urllib.request
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from urllib.parse import urlencode
+from functools import partial
 
-from bao_backup.adapters.storage.credentials.cache import CredentialCache
+from google.auth import compute_engine, jwt
+
+from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.identity import Machine, ServiceAccount, choose_identity
-from bao_backup.adapters.storage.gcs.token_services import MACHINE_TIMEOUT, GoogleToken
-from bao_backup.adapters.storage.http.request import ask
+from bao_backup.adapters.storage.gcs.request import GoogleRequest
+from bao_backup.adapters.storage.gcs.token_services import ask_machine, refreshed
+from bao_backup.adapters.storage.http.connection import trusting
 from bao_backup.core.documents.auth import Auth
-from bao_backup.core.errors.storage import StorageLoginError, StorageUnavailableError
+from bao_backup.core.errors.storage import StorageLoginError
 
 #: The lifetime of a token that a key signs, in seconds: what a role accepts by default.
 _LIFE = 900
@@ -35,40 +36,19 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
     identity = choose_identity({}, os.environ, doing)
     match identity:
         case ServiceAccount():
-            return {"jwt": _by_key(identity, auth.role)}
+            ends = int(datetime.now(UTC).timestamp()) + _LIFE
+            claims = {"sub": identity.email, "aud": f"vault/{auth.role}", "exp": ends}
+            return {"jwt": jwt.encode(identity.signer, claims).decode()}
         case Machine():
-
-            def issue() -> GoogleToken:
-                return GoogleToken(_by_machine(identity, auth.role, doing), None)
-
-            # Repeats the request where the service is unavailable.
-            return {"jwt": CredentialCache(issue, Translator(doing)).current().token}
+            asking = RequestContext(doing, lambda: trusting("", unverified=False), Translator(doing))
+            return {"jwt": ask_machine(identity, asking, partial(_of_machine, auth.role), _REMEDY)}
         case _:
             why = f"{identity.in_words} has no token for a server"
             raise StorageLoginError(doing, why, hint=_REMEDY)
 
 
-def _by_key(account: ServiceAccount, role: str) -> str:
-    from bao_backup.adapters.storage.http.jwt import signed_token  # noqa: PLC0415 - an extra
-
-    ends = int(datetime.now(UTC).timestamp()) + _LIFE
-    return signed_token(
-        account.key, account.key_id, {"sub": account.email, "aud": f"vault/{role}", "exp": ends}
-    )
-
-
-def _by_machine(machine: Machine, role: str, doing: str) -> str:
+def _of_machine(role: str, request: GoogleRequest) -> str:
     """The identity of the service account, with that of the instance if there is one."""
-    url = f"{machine.url.rpartition('/')[0]}/identity"
-    doing = f"{doing} with the machine's identity of {url}"
-    query = urlencode({"audience": f"http://vault/{role}", "format": "full"})
-    request = urllib.request.Request(  # noqa: S310 - http, to the metadata service
-        f"{url}?{query}", headers={"Metadata-Flavor": "Google"}
-    )
-    answer = ask(request, doing, MACHINE_TIMEOUT, through_proxy=False)
-    if answer.status == 429 or answer.status >= 500:
-        raise StorageUnavailableError(doing, f"it is unavailable ({answer.status})")
-    token = answer.text.strip()
-    if answer.status != 200 or token.count(".") != 2 or not token.isprintable():
-        raise StorageLoginError(doing, f"it gives no token ({answer.status})", hint=_REMEDY)
-    return token
+    audience = f"http://vault/{role}"
+    credentials = compute_engine.IDTokenCredentials(request, audience, use_metadata_identity_endpoint=True)
+    return refreshed(credentials, request).token

@@ -1,0 +1,87 @@
+"""Endpoints and the signature with static keys, made without importing botocore, agree with it."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import pytest
+from botocore.loaders import Loader
+from tests.harness.proxies.forward_proxy import ForwardProxy
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.s3.addresses import token_service
+from bao_backup.adapters.storage.s3.endpoints import amazon_url, resolve
+from bao_backup.adapters.storage.s3.identity import Keys
+from bao_backup.adapters.storage.s3.signature import SignableRequest, by_library, without_library
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import StorageError
+
+FIPS = {"AWS_USE_FIPS_ENDPOINT": "true"}
+DUAL = {"AWS_USE_DUALSTACK_ENDPOINT": "True"}
+#: One region of each partition, and one that botocore does not know yet.
+REGIONS = [
+    *(
+        max(name for name in partition["regions"] if not name.endswith("-global"))
+        for partition in Loader().load_data("partitions")["partitions"]
+    ),
+    "xx-new-1",
+]
+
+
+@pytest.mark.parametrize("service", ["s3", "sts"])
+def test_each_partition(service):
+    """The usual endpoint is the one that botocore's rules give."""
+    usual = [amazon_url(service, region, {}) for region in REGIONS]
+    assert usual == [resolve(service, region, {}) for region in REGIONS]
+
+
+@pytest.mark.parametrize(
+    ("region", "variables", "store", "sts"),
+    [
+        ("eu-central-1", {}, "s3.eu-central-1.amazonaws.com", "sts.eu-central-1.amazonaws.com"),
+        ("cn-north-1", {}, "s3.cn-north-1.amazonaws.com.cn", "sts.cn-north-1.amazonaws.com.cn"),
+        ("eusc-de-east-1", {}, "s3.eusc-de-east-1.amazonaws.eu", "sts.eusc-de-east-1.amazonaws.eu"),
+        ("us-east-2", FIPS, "s3-fips.us-east-2.amazonaws.com", "sts-fips.us-east-2.amazonaws.com"),
+        ("us-gov-west-1", FIPS, "s3-fips.us-gov-west-1.amazonaws.com", "sts.us-gov-west-1.amazonaws.com"),
+        ("eu-west-1", DUAL, "s3.dualstack.eu-west-1.amazonaws.com", "sts.eu-west-1.api.aws"),
+    ],
+)
+def test_where_requests_go(monkeypatch, region, variables, store, sts):
+    """Uploads and our own requests ask a proxy for the same host. The proxy leads nowhere."""
+    for name, value in {**variables, "no_proxy": ""}.items():
+        monkeypatch.setenv(name, value)
+    with ForwardProxy("http://127.0.0.1:9") as proxy:
+        target = Target(bucket="backups", region=region, proxy=proxy.url, max_retries=0)
+        opened = open_store(target, {"accessKeyId": "id", "secretAccessKey": "secret"})
+        for act in (lambda: opened.put("key", iter([b"x"])), opened.describe):
+            proxy.asked.clear()
+            with pytest.raises(StorageError):
+                act()
+            assert set(proxy.asked) == {("CONNECT", f"backups.{store}:443")}
+    for endpoint in ("", f"https://{store}"):
+        assert token_service(Target(endpoint=endpoint), region, variables) == (f"https://{sts}/", False)
+
+
+def test_a_partition_without_fips():
+    """It is refused, and not replaced by the usual endpoint."""
+    with pytest.raises(ConfigurationError, match="does not support FIPS") as raised:
+        amazon_url("s3", "cn-north-1", FIPS)
+    assert "AWS_USE_FIPS_ENDPOINT" in raised.value.hint
+
+
+@pytest.mark.parametrize(
+    ("method", "url", "body", "headers"),
+    [
+        ("GET", "https://b.s3.example/?max-uploads=9&prefix=a%2Fb%20c&uploads=", b"", {}),
+        ("DELETE", "http://s3.example:9000/b/%C3%A4%2B/..//x.snap?", b"", {"if-match": '"a  b"'}),
+        ("POST", "https://s3.example:443/b/?delete=", b"<Delete/>", {"content-md5": "AA=="}),
+    ],
+)
+def test_the_signature_with_static_keys(method, url, body, headers):
+    """It is botocore's, byte for byte."""
+    keys = Keys("id", "secret/+", None)
+    request = SignableRequest(method, url, body, {"host": url.split("/")[2], **headers})
+    expected = by_library(keys, request, "eu-central-1", "s3")
+    moment = datetime.fromisoformat(expected["x-amz-date"])
+    assert without_library(keys, request, "eu-central-1", moment) == expected
