@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
 from typing import Protocol
 
 from bao_backup.core.errors.storage import StorageError
@@ -43,6 +44,7 @@ class Store(Protocol):
         the store's checksum differs from that of the sent data, the object is deleted, and StoredDiffersError
         is raised.
 
+        After an error that is `restartable`, the caller should try again with the data from its start.
         A store may keep a part that arrives after the abort. That part is invisible, and `sweep` removes it.
         """
         ...
@@ -50,7 +52,7 @@ class Store(Protocol):
     def create(self, key: str, body: bytes) -> Stored:
         """Write a small object if there is none. Otherwise raise ObjectExistsError and change nothing.
 
-        After a lost answer, the existing object may be that of this call.
+        If the request had to be retried, an object with these bytes counts as written by this call.
         """
         ...
 
@@ -65,7 +67,8 @@ class Store(Protocol):
         """Read an object in chunks. Continues after a broken connection.
 
         Raises ObjectChangedError if the object changes while it is read, or does not have `etag`, if that is
-        given. Raises ObjectNotFoundError for a missing object, at the first chunk at the latest.
+        given. Raises ObjectNotFoundError for a missing object, at the first chunk at the latest, and
+        ObjectArchivedError for an archived one, with the command that thaws it.
         """
         ...
 
@@ -77,6 +80,17 @@ class Store(Protocol):
         """List the objects below the folder `prefix` ("" for all), sorted by key. The list may be empty.
 
         With `after`, only objects with greater keys: the store need not go through those before.
+        """
+        ...
+
+    def list_tiers(self, prefix: str) -> Iterator[Stored]:
+        """As `list`, and tell which backups are `archived`. It may be slower."""
+        ...
+
+    def exempt(self, key: str, until: datetime | None, /) -> bool:
+        """Exempt an object from the store's lifecycle rules until then, or longer. None ends that.
+
+        Returns False, and changes nothing, if the store has no means for this object.
         """
         ...
 

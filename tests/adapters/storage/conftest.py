@@ -25,14 +25,7 @@ def proxy(minio: Minio) -> Iterator[FaultyProxy]:
 @pytest.fixture
 def s3_settings(proxy: FaultyProxy, bucket: str) -> Target:
     """A bucket through the proxy; few and quick repetitions."""
-    return Target(
-        bucket=bucket,
-        endpoint=proxy.url,
-        part_size=5 * MIB,
-        max_retries=2,
-        retry_timeout_seconds=5,
-        request_timeout_seconds=2,
-    )
+    return Target(bucket=bucket, endpoint=proxy.url, part_size=5 * MIB, max_retries=2)
 
 
 @pytest.fixture

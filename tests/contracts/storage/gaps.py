@@ -1,4 +1,4 @@
-"""What other S3 servers do not support, by the name of the test that shows it, with the reason."""
+"""What S3 servers do not support, by the name of the test that shows it, with the reason."""
 
 from __future__ import annotations
 
@@ -7,12 +7,14 @@ from collections.abc import Mapping
 _OVERWRITES = "it ignores If-None-Match: a second object takes the place of the first"
 _REPLACES = "it ignores If-Match of a write"
 _NO_EMPTY_PART = "it refuses an upload in parts without any bytes, and no backup is empty"
+_BY_AGE = "it lists objects by their age"
 _FOLDERS = "a folder with objects reads as an empty object"
 
 #: These store a part that was on its way when its upload was aborted, and list the upload again. It takes a
 #: race, so no test can expect it. Amazon allows it: S3 API Reference, "AbortMultipartUpload".
 KEEP_LATE_PARTS = {"versitygw"}
 
+MINIO_GAPS = {"test_replace_what_was_deleted": "it ignores If-Match of a write where there is no object"}
 S3_GAPS: Mapping[str, Mapping[str, str]] = {
     "moto": {},
     "rclone": {
@@ -21,8 +23,8 @@ S3_GAPS: Mapping[str, Mapping[str, str]] = {
         "test_replace_what_was_replaced": _REPLACES,
         "test_replace_what_was_deleted": _REPLACES,
         "test_replaces_at_once": _REPLACES,
-        "test_etag": "the ETag of an upload in parts changes afterwards",
-        "test_get_by_etag": "it ignores If-Match of a read",
+        "test_list_pages": _BY_AGE,
+        "test_prefix": _BY_AGE,
     },
     "versitygw": {},
     "garage": {

@@ -8,7 +8,7 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from tests.contracts.storage.gaps import KEEP_LATE_PARTS, S3_GAPS
+from tests.contracts.storage.gaps import KEEP_LATE_PARTS, MINIO_GAPS, S3_GAPS
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
@@ -88,6 +88,7 @@ def in_minio(request: pytest.FixtureRequest) -> Place:
         settings,
         credentials,
         many=2_050,  # three pages; 10,050 take half a minute
+        gaps=MINIO_GAPS,
     )
 
 

@@ -23,7 +23,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import BucketNotFoundError, StorageError, StorageLoginError
-from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
@@ -219,9 +219,9 @@ def test_google() -> None:
         lock=True,
         lock_default="for 2 days, by the bucket's retention policy",
         lifecycle=(
-            ExpiryRule(prefix="a/", days=30),
-            ExpiryRule(prefix="b/", days=30),
-            ExpiryRule(days=9, conditional=True),
+            ExpiryRule(prefix="a/", days=30, spares=SparedPins.ENDLESS),
+            ExpiryRule(prefix="b/", days=30, spares=SparedPins.ENDLESS),
+            ExpiryRule(days=9, conditional=True, spares=SparedPins.ENDLESS),
         ),
         abandoned=(ExpiryRule(id="of Google", days=7),),
         encryption="projects/p/key",

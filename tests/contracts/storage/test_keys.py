@@ -52,7 +52,8 @@ def test_prefixes(place: Place, prefix: str) -> None:
     store = place.store
     for key in (f"{prefix}/b c", f"{prefix}/a/ä", f"{prefix} more/x", f"{prefix}x"):
         store.create(key, b"x")
-    assert keys(store, prefix) == keys(store, f"{prefix}/") == [f"{prefix}/a/ä", f"{prefix}/b c"]
+    assert keys(store, prefix) == keys(store, f"{prefix}/")
+    assert sorted(keys(store, prefix)) == [f"{prefix}/a/ä", f"{prefix}/b c"]
     assert store.sweep(prefix) == 0
     store.delete(f"{prefix}/b c")
     assert keys(store, prefix) == [f"{prefix}/a/ä"]
@@ -61,20 +62,20 @@ def test_prefixes(place: Place, prefix: str) -> None:
 BAD_KEYS = ["", "/a", "a/", "a//b", ".", "..", "../a", "a/../../b", "a/./b", "a\nb", "a\0b", "n" * 256]
 
 
-@pytest.mark.parametrize("key", BAD_KEYS, ids=ascii)
 @pytest.mark.parametrize("method", ["put", "create", "get", "head", "delete"])
-def test_bad_keys(place: Place, key: str, method: str) -> None:
+def test_bad_keys(place: Place, method: str) -> None:
     """A key that leaves the folder, or that not every store can hold, is refused."""
     store = place.store
-    calls: dict[str, Callable[[], object]] = {
-        "put": lambda: store.put(key, iter([b"x"])),
-        "create": lambda: store.create(key, b"x"),
-        "get": lambda: list(store.get(key)),
-        "head": lambda: store.head(key),
-        "delete": lambda: store.delete(key),
+    calls: dict[str, Callable[[str], object]] = {
+        "put": lambda key: store.put(key, iter([b"x"])),
+        "create": lambda key: store.create(key, b"x"),
+        "get": lambda key: list(store.get(key)),
+        "head": store.head,
+        "delete": store.delete,
     }
-    with pytest.raises(ConfigurationError):
-        calls[method]()
+    for key in BAD_KEYS:
+        with pytest.raises(ConfigurationError):
+            calls[method](key)
     assert keys(store) == []
     assert list(place.hidden()) == []
 

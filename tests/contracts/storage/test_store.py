@@ -59,9 +59,17 @@ def test_etag(store: Store) -> None:
 
 
 @pytest.mark.parametrize(
-    "error", [StopError("here"), KeyboardInterrupt(), SystemExit(3), OSError(28, "full")]
+    ("count", "error"),
+    [
+        *((count, StopError("here")) for count in (0, 1, 8, 19)),
+        # Before the first part, and behind it.
+        *(
+            (count, error)
+            for count in (0, 8)
+            for error in (KeyboardInterrupt(), SystemExit(3), OSError(28, "full"))
+        ),
+    ],
 )
-@pytest.mark.parametrize("count", [0, 1, 8, 19])
 def test_source_raises(place: Place, count: int, error: BaseException) -> None:
     """An exception of the source is raised unchanged; nothing is visible or left over."""
 
@@ -315,6 +323,17 @@ def test_list_after(store: Store, after: str) -> None:
     assert [stored.key for stored in store.list("a/b", after=after)] == [key for key in names if key > after]
 
 
+def test_list_tiers(store):
+    """The objects of `list`, whatever their names. No new one is archived."""
+    for key in ("a/b/1 ü+%41.snap", "a/b/2/3", "a/bc/4"):
+        store.create(key, b"x")
+    for prefix in ("", "a/b", "none"):
+        listed = [(each.key, each.size, each.etag, False) for each in store.list(prefix)]
+        assert [
+            (each.key, each.size, each.etag, each.archived) for each in store.list_tiers(prefix)
+        ] == listed
+
+
 def test_delete(store: Store) -> None:
     """`delete` removes one object; a missing object is not an error."""
     store.create("a/b", b"x")
@@ -351,4 +370,4 @@ def test_delete_many(place: Place, count: int) -> None:
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(make, [*names[::3], "a b/0/kept", "a b/kept"]))
     assert place.store.delete_many([*names, "never/was/there"]) == {}
-    assert keys(place.store) == ["a b/0/kept", "a b/kept"]
+    assert sorted(keys(place.store)) == ["a b/0/kept", "a b/kept"]

@@ -11,11 +11,15 @@ from importlib import import_module
 from bao_backup.adapters.storage.adapter import StoreAdapter
 from bao_backup.adapters.storage.credentials.reload import Again
 from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
+from bao_backup.core.storage.credential_files import NAMES_ENDPOINT
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
+from bao_backup.core.x509 import validities
 from bao_backup.ports import Store
 
-__all__ = ["load_adapter", "login_in_words", "open_store"]
+__all__ = ["expiries_of_credentials", "load_adapter", "login_in_words", "open_store"]
 
 
 def load_adapter(provider: Provider) -> StoreAdapter:
@@ -33,6 +37,15 @@ def login_in_words(target: Target, credentials: Mapping[str, str]) -> str:
     return load_adapter(target.provider).login_in_words(target, find_credentials(credentials), doing)
 
 
+def expiries_of_credentials(target: Target, credentials: Mapping[str, str]) -> tuple[Expiry, ...]:
+    """When the credentials of `open_store` end. Raises ConfigurationError as it does."""
+    found = find_credentials(credentials)
+    # Nothing says which CA of several the store uses. After the last one, none is left.
+    last = max((each.end for each in validities(found.get("caCert", ""))), default=None)
+    own = load_adapter(target.provider).expiries(target, found)
+    return own + expiry_of(Credential.STORE_CA, None if target.insecure_skip_verify else last)
+
+
 def open_store(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> Store:
     """Open the store of this target; nothing is read, written or sent yet.
 
@@ -44,4 +57,11 @@ def open_store(target: Target, credentials: Mapping[str, str], again: Again | No
     Raises:
         ConfigurationError: the target or the credentials cannot work.
     """
+    if (
+        credentials.get(NAMES_ENDPOINT)
+        and "accessKeyId" in target.provider.facts.credentials
+        and not target.endpoint
+    ):
+        why = "the file with the credentials names an endpoint, and the target has none"
+        raise ConfigurationError(f"open {target.bucket}", why, hint="add ?endpoint=URL to --target")
     return load_adapter(target.provider).open(target, find_credentials(credentials), again)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Value
 
 
@@ -16,8 +17,22 @@ class UnknownFact(StrEnum):
     NOT_OFFERED = "NotOffered"
 
 
+#: A lifecycle rule may be limited to objects with this tag and value. `pin` changes the value.
+EXPIRY_TAG, EXPIRES, PINNED = "bao-backup-expires", "true", "pinned"
+
+
+class SparedPins(StrEnum):
+    """The pinned backups that `pin` exempts from a rule."""
+
+    NONE = "None"
+    #: By a hold of the store, which has no end.
+    ENDLESS = "Endless"
+    #: By the value of `EXPIRY_TAG`.
+    ALL = "All"
+
+
 class ExpiryRule(Value, frozen=True, kw_only=True):
-    """A rule of the store that deletes objects, or unfinished uploads, by age."""
+    """A rule of the store that deletes or archives objects, or deletes unfinished uploads."""
 
     id: str = ""
     #: The key prefix of the objects. Empty: all objects.
@@ -25,6 +40,24 @@ class ExpiryRule(Value, frozen=True, kw_only=True):
     days: int
     #: Whether the rule only applies to some tags, sizes or classes.
     conditional: bool = False
+    #: It acts by this date, whatever the age of the objects. `days` is 0 then.
+    date: str = ""
+    #: The archive class that it moves objects to. Empty: it deletes them.
+    archive: str = ""
+    spares: SparedPins = SparedPins.NONE
+
+    def concerns(self, beginning: str) -> bool:
+        """Whether the rule may concern objects with this prefix."""
+        return beginning.startswith(self.prefix) or self.prefix.startswith(beginning)
+
+    @property
+    def words(self) -> str:
+        """The rule, for people."""
+        named = f"the rule {self.id}" if self.id else "a rule"
+        objects = "some objects" if self.conditional else "objects"
+        does = f"moves {objects} to {self.archive}" if self.archive else f"removes {objects}"
+        when = f"by the date {self.date}" if self.date else f"after {count_in_words(self.days, 'day')}"
+        return f"{named} {does} {when}"
 
 
 class StoreFacts(Value, frozen=True, kw_only=True):
@@ -36,7 +69,7 @@ class StoreFacts(Value, frozen=True, kw_only=True):
     lock: bool | UnknownFact = UnknownFact.NOT_OFFERED
     #: The default lock of new objects, as text. Empty: none.
     lock_default: str = ""
-    #: The rules that delete current objects.
+    #: The rules that delete or archive current objects.
     lifecycle: tuple[ExpiryRule, ...] | UnknownFact = UnknownFact.NOT_OFFERED
     #: The rules that delete unfinished uploads.
     abandoned: tuple[ExpiryRule, ...] | UnknownFact = UnknownFact.NOT_OFFERED

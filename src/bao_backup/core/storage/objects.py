@@ -17,3 +17,5 @@ class Stored(Value, frozen=True, kw_only=True):
     version: str | None = None
     #: The end of the object's lock. Only for an object that was just sent, if the target sets locks.
     locked_until: datetime | None = None
+    #: Whether it must be thawed before it can be read. Only `Store.list_tiers` tells.
+    archived: bool = False

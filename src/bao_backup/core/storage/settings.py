@@ -32,12 +32,14 @@ CREDENTIAL_NAMES: Mapping[str, tuple[str, ...]] = {
     "caCert": ("caCert",),
     **{name: each for provider in Provider for name, each in provider.facts.credentials.items()},
 }
+#: All accepted names.
+KNOWN_CREDENTIALS = frozenset(name for names in CREDENTIAL_NAMES.values() for name in names)
 
 
 class CredentialFiles(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The files with the credentials of a store."""
 
-    #: The folder with one file for each credential. Empty: use the environment.
+    #: The folder with one file for each credential, or one file with all. Empty: use the environment.
     folder: str = ""
     #: The file with the token for `target.roleArn`. Empty: use AWS_WEB_IDENTITY_TOKEN_FILE.
     role_token: str = ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Literal, TypeVar
 
 from bao_backup.core.errors.storage import (
@@ -15,7 +16,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import DEAD_AFTER
 from bao_backup.ports import Store
 
-Method = Literal["put", "create", "replace", "get", "head", "list", "delete", "sweep", "describe"]
+Method = Literal["put", "create", "replace", "get", "head", "list", "delete", "sweep", "describe", "exempt"]
 T = TypeVar("T")
 
 
@@ -88,8 +89,18 @@ class FaultyStore:
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
         """As the inner store; the fault comes when it is read."""
+        return self._listed(prefix, self._store.list(prefix, after=after))
+
+    def list_tiers(self, prefix: str) -> Iterator[Stored]:
+        """As the inner store. Faults of `list` apply."""
+        return self._listed(prefix, self._store.list_tiers(prefix))
+
+    def exempt(self, key: str, until: datetime | None) -> bool:
+        """As the inner store."""
+        return self._run(self._due("exempt", key), lambda: self._store.exempt(key, until))
+
+    def _listed(self, prefix: str, found: Iterator[Stored]) -> Iterator[Stored]:
         fault = self._due("list", prefix)
-        found = self._store.list(prefix, after=after)
         return found if fault is None else _cut(found, fault.after or 0, fault.error, lambda _stored: 1)
 
     def delete(self, key: str) -> None:

@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
     ObjectChangedError,
     ObjectExistsError,
     ObjectLockedError,
@@ -40,6 +41,10 @@ class MemoryStore:
         self._locked: dict[str, datetime] = {}
         self._lock = threading.Lock()
         self._objects: dict[str, tuple[Stored, bytes]] = {}
+        #: The keys of archived objects.
+        self.archived: set[str] = set()
+        #: The keys of objects that are exempt from lifecycle rules.
+        self.exempted: set[str] = set()
         #: The facts that `describe` returns.
         self.facts = StoreFacts(versioning=False, lock=locked_for is not None, lifecycle=())
 
@@ -93,6 +98,16 @@ class MemoryStore:
             found = [self._objects[key][0] for key in sorted(self._objects) if key > after]
         yield from (stored for stored in found if not folder or stored.key.startswith(f"{folder}/"))
 
+    def list_tiers(self, prefix: str) -> Iterator[Stored]:
+        """As `list`, with what the test has archived."""
+        return (replace(stored, archived=stored.key in self.archived) for stored in self.list(prefix))
+
+    def exempt(self, key: str, until: datetime | None) -> bool:
+        """Note the key in `exempted`."""
+        self.head(key)
+        (self.exempted.discard if until is None else self.exempted.add)(key)
+        return True
+
     def delete(self, key: str) -> None:
         """Delete the object."""
         check_key(key)
@@ -128,6 +143,8 @@ class MemoryStore:
 
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:
         stored, body = self._find("read", key)
+        if key in self.archived:
+            raise ObjectArchivedError(f"read {self.location}/{key}", "it is in an archive")
         if etag not in (None, stored.etag):
             raise ObjectChangedError(f"read {self.location}/{key}", "it was replaced meanwhile")
         for start in range(0, len(body), CHUNK):

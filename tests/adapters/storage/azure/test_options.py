@@ -17,9 +17,11 @@ from tests.harness.storage.azure_locks import Immutable, Policy
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
-from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
@@ -35,7 +37,6 @@ def opened(url: str, container: str, credentials: dict[str, str] | None = None, 
         endpoint=url,
         part_size=5 * MIB,
         max_retries=1,
-        retry_timeout_seconds=5,
         **options,
         azure=AzureOptions(storage_account=ACCOUNT),
     )
@@ -117,3 +118,40 @@ def test_lock_where_there_is_none(azurite: Azurite, container: str, heeds: bool 
                 act()
             assert "version-level immutability" in raised.value.hint
     assert azurite.root.keys_in(container) == []
+
+
+# --- tiers -------------------------------------------------------------------------------------
+
+
+@pytest.mark.servers
+def test_archived_blobs(azurite, container):
+    """The listing tells them, and the error has the commands that thaw backup and receipt."""
+    store = opened(azurite.url, container)
+    for key in (NAME, RECEIPT, "readable"):
+        store.create(key, b"x")
+    for key in (NAME, RECEIPT):
+        azurite.root.ask(
+            "PUT", f"/{container}/{key}", {"comp": "tier"}, headers={"x-ms-access-tier": "Archive"}
+        )
+    assert {each.key: each.archived for each in store.list_tiers("")} == {
+        NAME: True,
+        RECEIPT: True,
+        "readable": False,
+    }
+    with pytest.raises(ObjectArchivedError) as raised:
+        read(store, RECEIPT)
+    thaw = f"az storage blob set-tier --account-name {ACCOUNT} --container-name {container} --name"
+    assert raised.value.hint.endswith(f"{thaw} {NAME} --tier Hot; {thaw} {RECEIPT} --tier Hot")
+
+
+@pytest.mark.servers
+def test_a_pin_changes_the_tag(azurite, container):
+    """And no other one. A blob without the tag cannot be exempted."""
+    store = opened(azurite.url, container, tags={"team": "a", EXPIRY_TAG: EXPIRES})
+    store.create(NAME, b"x")
+    for until, value in ((FOREVER, "pinned"), (None, EXPIRES)):
+        assert store.exempt(NAME, until)
+        tags = ET.fromstring(azurite.root.ask("GET", f"/{container}/{NAME}", {"comp": "tags"}).body)
+        assert {tag[0].text: tag[1].text for tag in tags.iter("Tag")} == {"team": "a", EXPIRY_TAG: value}
+    azurite.root.put(container, "untagged", b"x")
+    assert not store.exempt("untagged", FOREVER)

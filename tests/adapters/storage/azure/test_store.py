@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import time_machine
 from tests.contracts.storage.operations import KEY as NAME
 from tests.contracts.storage.operations import MIB, blocks, keys, read
 from tests.harness.certificates import Authority
+from tests.harness.process import wait_until
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.azure_identities import CLIENT, SECRET, TENANT, Entra, Machine
@@ -63,21 +65,18 @@ def proxy(azurite: Azurite) -> Iterator[FaultyProxy]:
 @pytest.fixture
 def through_proxy(proxy: FaultyProxy, container: str) -> Store:
     """The adapter, opened; few and quick repetitions."""
-    return opened(
-        f"{proxy.url}/{ACCOUNT}", {"accountKey": KEY}, container, max_retries=2, retry_timeout_seconds=5
-    )
+    return opened(f"{proxy.url}/{ACCOUNT}", {"accountKey": KEY}, container, max_retries=2)
 
 
 def opened(url: str, credentials: Mapping[str, str], container: str = CONTAINER, **changes: Any) -> Store:
-    """The container, with short timeouts."""
-    patience = {"max_retries": 1, "retry_timeout_seconds": 2, "request_timeout_seconds": 5}
+    """The container, with few retries."""
     settings = Target(
         provider=Provider.AZURE,
         bucket=container,
         endpoint=url,
         part_size=5 * MIB,
         concurrency=2,
-        **{**patience, **changes},
+        **{"max_retries": 1, **changes},
         azure=AzureOptions(storage_account=ACCOUNT),
     )
     return open_store(settings, credentials)
@@ -144,7 +143,7 @@ def test_client_secret(
         monkeypatch.setenv("AZURE_AUTHORITY_HOST", entra.url)
         application = {"tenantId": TENANT, "clientId": CLIENT, "clientSecret": SECRET}
         does_all(opened(secure.url, authorities | application))
-        assert entra.paths == [f"POST {Entra.PATH}"]
+        assert [path for path in entra.paths if path.startswith("POST")] == [f"POST {Entra.PATH}"]
 
 
 def test_workload_identity(
@@ -198,11 +197,12 @@ def test_one_of_several_managed_identities(
 
 def test_no_identity(secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
     """Without any identity, the login fails, and the hint says what to give."""
-    monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", "http://127.0.0.1:9")
-    for act in acts(opened(secure.url, authorities)):
-        with pytest.raises(StorageLoginError, match="no credentials were found") as raised:
-            act()
-        assert "accountKey" in raised.value.hint
+    with Machine(client="another") as machine:
+        monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
+        for act in acts(opened(secure.url, authorities)):
+            with pytest.raises(StorageLoginError, match="no credentials were found") as raised:
+                act()
+            assert "accountKey" in raised.value.hint
 
 
 def test_renewed_token(secure: Azurite, authorities: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -210,10 +210,12 @@ def test_renewed_token(secure: Azurite, authorities: dict[str, str], monkeypatch
 
     def source() -> Iterator[bytes]:
         yield from blocks(11)
-        time.sleep(4.2)
+        wait_until("a first block", lambda: NAME in secure.root.unfinished(CONTAINER), seconds=30)
+        clock.shift(215)  # to the present: less than a quarter of its life is left
+        time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
         yield from blocks(12, seed=8)
 
-    with Machine(lives=(4, 3600)) as machine:
+    with time_machine.travel(time.time() - 215) as clock, Machine(lives=(280, 3600)) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
         opened(secure.url, authorities).put(NAME, source())
         assert len(machine.asked) == 2
@@ -305,7 +307,7 @@ def test_get_resumes(through_proxy: Store, proxy: FaultyProxy, kind: CallFaultKi
 def test_get_replaced(through_proxy: Store, proxy: FaultyProxy, azurite: Azurite, container: str) -> None:
     """A read that breaks off is never finished with another object's bytes."""
     through_proxy.put(NAME, blocks(40, seed=1))
-    proxy.set(CallFault(CallFaultKind.STALL, Call.GET, at=0.5))
+    proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
     chunks = through_proxy.get(NAME)
     first = next(chunks)
     azurite.root.put(container, NAME, b"".join(blocks(40, seed=2)))

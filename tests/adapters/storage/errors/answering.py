@@ -81,8 +81,7 @@ def open_vendor(vendor: str, url: str, **changes: Any) -> Store:
         provider=provider,
         bucket="bucket",
         endpoint=f"{url}/{ACCOUNT}" if vendor == "azure" else url,
-        max_retries=0,
-        **{"part_size": 5 * 1024 * 1024, "request_timeout_seconds": 5, **changes},
+        **{"max_retries": 0, "part_size": 5 * 1024 * 1024, **changes},
         azure=AzureOptions(storage_account=ACCOUNT if vendor == "azure" else ""),
     )
     return open_store(settings, credentials[vendor])

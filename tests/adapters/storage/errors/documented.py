@@ -46,7 +46,7 @@ S3 = (
         *("s3", "ObjectLocked", "wait until the object's retention ends"),
         "403 AccessDenied: Access Denied because object protected by object lock.",
         "400 InvalidRequest: Object is WORM protected and cannot be overwritten",
-        "400 ObjectLocked",
+        *("400 ObjectLocked", "403 ObjectLockedByBucketPolicy", "409 ObjectLockedByBucketPolicy"),
     ),
     *_all("s3", "StorageDenied", "allow these credentials", "403 AccessDenied", "403 AccessForbidden"),
     *_all(
@@ -93,11 +93,14 @@ S3 = (
         *("s3", "StorageUnavailable", "take another backup"),
         *("404 NoSuchUpload", "400 InvalidPart", "400 InvalidPartOrder"),
         *("400 BadDigest", "400 InvalidDigest", "400 XAmzContentSHA256Mismatch"),
+        "400 XAmzContentChecksumMismatch",
     ),
     *_all(
         *("s3", "StorageUnavailable", "try again later"),
         *("500 InternalError", "409 OperationAborted", "409 ConditionalRequestConflict"),
         *("400 RequestTimeout", "503 ServiceUnavailable"),
+        *("400 RequestTimeoutException", "400 PriorRequestNotComplete"),
+        *("400 IncompleteBody", "400 ClientDisconnect"),
         *("503 XMinioServerNotInitialized", "503 XMinioBackendDown"),
     ),
     *_all("s3", "ObjectChanged", "run it again", "412 PreconditionFailed", "416 InvalidRange"),
@@ -105,6 +108,8 @@ S3 = (
         *("s3", "StorageThrottled", "raise the limits"),
         *("503 SlowDown", "503 SlowDownRead", "503 SlowDownWrite", "503 RequestLimitExceeded"),
         *("400 Throttling", "400 ThrottlingException", "429 TooManyRequests"),
+        *("400 ThrottledException", "400 RequestThrottled", "400 RequestThrottledException"),
+        *("400 BandwidthLimitExceeded", "400 KMS.ThrottlingException", "429 TooManyRequestsException"),
     ),
     *_all(
         "s3",
@@ -245,6 +250,7 @@ AZURE = (
     ),
     *_all("azure", "ObjectExists", "nothing was overwritten", "409 BlobAlreadyExists"),
     *_all("azure", "ObjectArchived", "restore it from the archive tier", "409 BlobArchived"),
+    *_all("azure", "ObjectArchived", "try again later", "409 BlobBeingRehydrated"),
     *_all("azure", "ObjectNotFound", "bao-backup list", "404 BlobNotFound", "404 ResourceNotFound"),
     *_all(
         *("azure", "BucketNotFound", "create it"),
@@ -258,7 +264,7 @@ AZURE = (
     ),
     *_all(
         *("azure", "StorageUnavailable", "try again later"),
-        *("500 InternalError", "500 OperationTimedOut", "409 BlobBeingRehydrated"),
+        *("500 InternalError", "500 OperationTimedOut"),
     ),
     *_all("azure", "StorageThrottled", "raise the limits", "503 ServerBusy"),
     *_all("azure", "StorageFailed", "lower partSize", "413 RequestBodyTooLarge"),

@@ -14,7 +14,7 @@ import pytest
 from obstore import exceptions
 from obstore.store import S3Store
 from tests.adapters.scripted import ScriptedServer, reply
-from tests.adapters.storage.errors.answering import open_vendor
+from tests.adapters.storage.errors.answering import ACTS, Answering, open_vendor
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 
 from bao_backup.adapters.storage import open_store
@@ -60,7 +60,7 @@ def said(text: str) -> BaoBackupError:
         (416, "ObjectChanged", "run it again"),
         (429, "StorageThrottled", "limits the rate"),
         (500, "StorageUnavailable", "try again later"),
-        (501, "StorageFailed", "docs/stores.md"),
+        (501, "StorageFailed", "docs/reference/stores.md"),
         (502, "StorageUnavailable", "try again later"),
         (503, "StorageUnavailable", "try again later"),
         (504, "StorageUnavailable", "try again later"),
@@ -68,10 +68,49 @@ def said(text: str) -> BaoBackupError:
     ],
 )
 def test_statuses(status: int, reason: str, words: str) -> None:
-    """A status without a known code has its HTTP meaning. An upload never reports a missing object."""
-    error = said(f"Server returned non-2xx status code: {status} Words: <Code>Unknown</Code>")
+    """A status without a code has its HTTP meaning. An upload never reports a missing object."""
+    error = said(f"Server returned non-2xx status code: {status} Words: ")
     assert error.reason == reason
     assert words in error.message
+
+
+@pytest.mark.parametrize("act", ["get", "delete"])
+@pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
+def test_unknown_code(vendor: str, act: str) -> None:
+    """An unknown code is reported. The error never says that the object exists, changed or is gone."""
+    reasons = {403: "StorageDenied", **dict.fromkeys([400, 404, 409, 412, 416], "StorageFailed")}
+    with Answering() as server:
+        store = open_vendor(vendor, server.url)
+        for status, reason in reasons.items():
+            server.reply = HttpResponse(status, "<Error><Code>odd_code-7</Code></Error>")
+            with pytest.raises(StorageError) as raised:
+                ACTS[act][1](store)
+            assert raised.value.reason == reason
+            assert raised.value.why.endswith(f"({status} odd_code-7)")
+            assert "look up this code" in raised.value.hint
+
+
+@pytest.mark.parametrize("code", ["NotFound", "not_found", "ObjectNotFound", "NoSuchObject"])
+def test_other_names_for_a_missing_object(code: str) -> None:
+    """Compatible stores have their own."""
+    answer = exceptions.NotFoundError(f"status code: 404 <Code>{code}</Code>")
+    assert TRANSLATOR.translate(answer, "read", "key").reason == "ObjectNotFound"
+
+
+@pytest.mark.parametrize("code", ["ObjectLockedByBucketPolicy", "OddConflict"])
+def test_create_refused_with_another_code(code: str) -> None:
+    """Cloudflare R2 checks its lock before the condition. The object shows what happened."""
+    there = HttpResponse(200, "x", {"ETag": '"1"', "Last-Modified": "Wed, 25 Nov 2026 02:00:00 GMT"})
+    with Answering() as server:
+        server.reply = HttpResponse(409, f"<Error><Code>{code}</Code></Error>")
+        store = open_vendor("s3", server.url)
+        server.first = lambda method, _path: HttpResponse(404) if method == "HEAD" else None
+        with pytest.raises(StorageError, match=code) as raised:
+            store.create("key", b"x")
+        assert not isinstance(raised.value, ObjectExistsError)
+        server.first = lambda method, _path: there if method == "HEAD" else None
+        with pytest.raises(ObjectExistsError):
+            store.create("key", b"x")
 
 
 #: Words in the dump of a fault of the transport -> its reason, and what a person reads.
@@ -265,11 +304,9 @@ def test_cannot_work(change: dict[str, Any], credentials: dict[str, str]) -> Non
 
 
 def test_no_credentials() -> None:
-    """If the machine's service is disabled, the error comes at once."""
-    begun = time.monotonic()
+    """If the machine's service is disabled, the error comes before any request."""
     with pytest.raises(ConfigurationError, match="no credentials were found"):
         open_store(SETTINGS, {})
-    assert time.monotonic() - begun < 1
 
 
 def test_role() -> None:

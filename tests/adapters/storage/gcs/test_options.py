@@ -32,7 +32,6 @@ def opened(service: ResumableService, **options: Any) -> Store:
         endpoint=service.url,
         part_size=5 * MIB,
         max_retries=1,
-        retry_timeout_seconds=5,
         **options,
     )
     return open_store(settings, {"credentials.json": ACCOUNT})

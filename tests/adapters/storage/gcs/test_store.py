@@ -11,6 +11,7 @@ import pytest
 from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 from tests.harness import build
 from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpResponse
 from tests.harness.ports import free_ports
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
@@ -70,10 +71,9 @@ def proxied(proxied_server: tuple[FakeGcs, FaultyProxy]) -> Iterator[Proxied]:
 
 
 def opened(url: str, credentials: Mapping[str, str], bucket: str = "bucket", **changes: Any) -> Store:
-    """The bucket, with short timeouts."""
-    patience = {"max_retries": 2, "retry_timeout_seconds": 3, "request_timeout_seconds": 5}
+    """The bucket, with few retries."""
     settings = Target(
-        provider=Provider.GCS, bucket=bucket, endpoint=url, part_size=5 * MIB, **{**patience, **changes}
+        provider=Provider.GCS, bucket=bucket, endpoint=url, part_size=5 * MIB, **{"max_retries": 2, **changes}
     )
     return open_store(settings, credentials)
 
@@ -116,11 +116,11 @@ def test_key_in_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_workload_identity(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On GKE the metadata service is asked once."""
+    """On GKE the metadata service gives one token."""
     with GoogleMetadata() as metadata:
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
         assert shown({}) == {"Bearer ya29.hush-1"}
-        assert len(metadata.asked) == 1
+        assert len(metadata.issued) == 1
 
 
 @pytest.mark.parametrize(("account", "token"), [(False, "ya29.hush-federated"), (True, "ya29.hush-account")])
@@ -186,8 +186,9 @@ def test_renewed_token(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without any identity, the login fails, and the hint says what to give."""
-    monkeypatch.setenv("GCE_METADATA_HOST", "127.0.0.1:9")
-    with ResumableService() as service:
+    with GoogleMetadata() as metadata, ResumableService() as service:
+        metadata.override = HttpResponse(404)
+        monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
         for act in acts(opened(service.url, {})):
             with pytest.raises(StorageLoginError, match="no credentials were found") as raised:
                 act()
@@ -253,7 +254,7 @@ def test_get_resumes(proxied: Proxied, kind: CallFaultKind) -> None:
 def test_get_replaced(proxied: Proxied) -> None:
     """A read that breaks off is never finished with another object's bytes."""
     proxied.store.put(KEY, blocks(40, seed=1))
-    proxied.proxy.set(CallFault(CallFaultKind.STALL, Call.GET, at=0.5))
+    proxied.proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
     chunks = proxied.store.get(KEY)
     first = next(chunks)
     proxied.server.put(BUCKET, KEY, b"".join(blocks(40, seed=2)))
@@ -281,6 +282,6 @@ def test_single_errors(proxied: Proxied) -> None:
 def test_create_with_a_lost_answer(proxied: Proxied) -> None:
     """The repeated upload finds its own object."""
     proxied.proxy.set(CallFault(CallFaultKind.LOSE, nth=1))
-    with pytest.raises(StorageError, match="there is one already"):
-        proxied.store.create(KEY, b"body")
+    assert proxied.store.create(KEY, b"body").etag == proxied.store.head(KEY).etag
+    assert proxied.proxy.reached.is_set()
     assert read(proxied.store) == b"body"

@@ -40,7 +40,6 @@ def opened(service: ResumableService, **changes: Any) -> Store:
             "endpoint": service.url,
             "part_size": PART,
             "max_retries": 3,
-            "retry_timeout_seconds": 5,
             **changes,
         }
     )
@@ -180,7 +179,8 @@ class Flaky:
     def __call__(self) -> str:
         self.asked += 1
         if self.errors:
-            raise self.errors.pop(0)
+            error = self.errors.pop(0)
+            raise type(error)(error.doing, error.why)
         return "done"
 
 

@@ -141,6 +141,25 @@ def test_excluded_hosts_are_reached_directly(
     use_all(settings, s3_credentials(minio))
 
 
+@pytest.mark.parametrize(
+    ("endpoint", "excluded", "direct"),
+    [
+        ("", ".s3.eu-west-1.amazonaws.com", True),
+        ("", "snaps.s3.eu-west-1.amazonaws.com", True),
+        ("", ".s3.eu-west-2.amazonaws.com", False),
+        ("https://s3.example", "snaps.s3.example", True),
+    ],
+)
+def test_uploads_obey_no_proxy(monkeypatch, endpoint, excluded, direct):
+    """The host of the bucket decides. Nothing is sent: the library's options show the way."""
+    monkeypatch.setenv("no_proxy", excluded)
+    target = Target(bucket="snaps", region="eu-west-1", endpoint=endpoint, proxy="http://127.0.0.1:9")
+    store = open_store(target, {"accessKeyId": "id", "secretAccessKey": "secret"})
+    options = store._client.client_options
+    assert (options["proxy_url"] != target.proxy) is direct
+    assert options.get("proxy_excludes", "").startswith("snaps.s3.") is direct
+
+
 @pytest.mark.servers
 def test_tls_goes_through_the_proxy(minio_tls: Minio) -> None:
     """The proxy only sees the host, and certificates are verified as without it."""

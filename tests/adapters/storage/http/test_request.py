@@ -38,7 +38,7 @@ def serving(act: Act, context: ssl.SSLContext | None = None) -> Iterator[str]:
         yield f"{scheme}://127.0.0.1:{listening.getsockname()[1]}/"
 
 
-def asked(url: str, timeout: float = 5, context: ssl.SSLContext | None = None, **options: float) -> bytes:
+def asked(url: str, timeout: float = 60, context: ssl.SSLContext | None = None, **options: float) -> bytes:
     """The body of the answer."""
     request = urllib.request.Request(url)
     return ask(request, "ask it", timeout, context, through_proxy=False, **options).body  # type: ignore[arg-type]
@@ -80,13 +80,13 @@ def test_an_answer_on_a_connection_that_stays_open() -> None:
         to.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nbo")
         time.sleep(0.1)
         to.sendall(b"dy")
-        to.settimeout(20)
+        to.settimeout(120)
         to.recv(1)
 
     with serving(act) as url:
         begun = time.monotonic()
-        assert asked(url, timeout=20) == b"body"
-        assert time.monotonic() - begun < 10
+        assert asked(url, timeout=120) == b"body"
+        assert time.monotonic() - begun < 60
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,11 @@
-"""Every store lists more than 10,000 objects in pages: each once, in order, and completely."""
+"""Every store lists thousands of objects in pages: each once, in order, and completely."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from datetime import UTC, datetime
+from itertools import islice
 from pathlib import Path
 from urllib.parse import parse_qs, quote, urlsplit
 
@@ -19,9 +21,11 @@ from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE, ListingPage, list_after
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
+from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
@@ -31,15 +35,15 @@ NAMES = [f"many/{('a b', 'ä+ö', 'z')[number % 3]}/{number:05}" for number in r
 BESIDE = ["many-more/1", "mane/1", "manz"]
 
 
-def check(store: Store, requests: Callable[[], int], pages: int) -> None:
+def check(store: Store, requests: Callable[[], int], pages: int, names: list[str] = NAMES) -> None:
     """Check that each object is listed once, in order, with this number of requests on demand."""
     before = requests()
     listed = store.list("many")
     first = next(listed)
     assert requests() - before <= 2  # the library may ask for one page ahead
     found = [first.key, *(stored.key for stored in listed)]
-    assert len(found) == len(set(found)) == len(NAMES)
-    assert found == sorted(NAMES)
+    assert len(found) == len(set(found)) == len(names)
+    assert found == sorted(names)
     assert requests() - before == pages
 
 
@@ -49,14 +53,55 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
     minio.root.ask("PUT", f"/{bucket}/manz", body=b"")
     minio.copy_on_disk(bucket, "manz", [*NAMES, *BESIDE[:2]])
     settings = Target(bucket=bucket, endpoint=proxy.url)
-    check(open_store(settings, s3_credentials(minio)), lambda: proxy.count(Call.LIST), pages=11)
+    store = open_store(settings, s3_credentials(minio))
+    check(store, lambda: proxy.count(Call.LIST), pages=11)
+    after, *rest = sorted(NAMES)[-3000:-2700]  # in "ä+ö"
+    listed = (stored.key for stored in store.list("many", after=after))
+    assert list(islice(listed, SHORT_PAGE)) == rest[:SHORT_PAGE]
+    assert proxy.count(Call.LIST) == 12
+    assert list(islice(listed, len(rest) - SHORT_PAGE)) == rest[SHORT_PAGE:]
+    assert proxy.count(Call.LIST) > 12
     minio.remove_on_disk(bucket, "many")
+
+
+@pytest.mark.parametrize(
+    ("page", "token", "asked"),
+    [
+        (slice(10, None), "", []),
+        (slice(10, 20), "more", ["k/019"]),
+        (slice(0), "", ["k/009"]),
+        (slice(10, 10 + SHORT_PAGE), "", [f"k/{9 + SHORT_PAGE}"]),
+        (slice(0, 20), "", ["k/009"]),
+        (slice(20, 9, -1), "", ["k/009"]),
+        (StorageError("list", "501"), "", ["k/009"]),
+        (ValueError("a web page"), "", ["k/009"]),
+    ],
+    ids=["all", "cut", "empty", "cut silently", "from the start", "unsorted", "refused", "invalid"],
+)
+def test_a_short_page_hides_nothing(page, token, asked):
+    """Whatever a store makes of the request: a pin that is not listed would be deleted."""
+    count = 20 if not asked else 2 * SHORT_PAGE
+    objects = [Stored(key=f"k/{number:03}", size=1, modified=datetime.now(UTC)) for number in range(count)]
+    begun = []
+
+    def short_page(_after):
+        if isinstance(page, Exception):
+            raise page
+        return ListingPage(objects[page], token)
+
+    def list_all(after):
+        begun.append(after)
+        return (stored for stored in objects if stored.key > after)
+
+    assert list(list_after("k/009", short_page, list_all)) == objects[10:]
+    assert begun == asked
 
 
 @pytest.mark.servers
 def test_azure(azurite: Azurite, container: str) -> None:
-    """Azure returns 5,000 objects on each page."""
-    azurite.root.put_empty(container, [*NAMES, *BESIDE])
+    """Azure returns 5,000 objects on each page. Azurite's time for a write grows with its objects."""
+    names = NAMES[:5_050]
+    azurite.root.put_empty(container, [*names, *BESIDE])
     with FaultyProxy(azurite.url.removesuffix(f"/{ACCOUNT}")) as proxy:
         settings = Target(
             provider=Provider.AZURE,
@@ -64,7 +109,7 @@ def test_azure(azurite: Azurite, container: str) -> None:
             endpoint=f"{proxy.url}/{ACCOUNT}",
             azure=AzureOptions(storage_account=ACCOUNT),
         )
-        check(open_store(settings, {"accountKey": KEY}), lambda: len(proxy.seen), pages=3)
+        check(open_store(settings, {"accountKey": KEY}), lambda: len(proxy.seen), pages=2, names=names)
 
 
 def google_page(method: str, path: str) -> HttpResponse | None:
@@ -216,15 +261,16 @@ def test_foreign_keys_in_azurite(azurite: Azurite, container: str) -> None:
 @pytest.mark.servers
 @pytest.mark.thorough
 def test_gcs(servers_folder: Path, tmp_path: Path) -> None:
-    """fake-gcs-server returns everything at once, and needs about a minute to store so many objects."""
-    for name in [*NAMES, *BESIDE]:
+    """fake-gcs-server returns everything at once. Its time for a write grows with its objects."""
+    names = NAMES[:1_050]
+    for name in [*names, *BESIDE]:
         path = tmp_path / "data" / "bucket" / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch()
     binary, folder = build.binary("fake-gcs-server"), servers_folder / "gcs-many"
     with FakeGcs(folder, binary, data=tmp_path / "data") as server:
         store = open_vendor("gs", server.url, request_timeout_seconds=30)
-        assert [stored.key for stored in store.list("many")] == sorted(NAMES)
+        assert [stored.key for stored in store.list("many")] == sorted(names)
 
 
 def test_file(tmp_path: Path) -> None:

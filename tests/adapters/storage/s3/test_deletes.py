@@ -83,15 +83,27 @@ def deleted(bucket: Bucket, keys: list[str] = KEYS) -> dict[str, type[StorageErr
 
 @pytest.mark.parametrize("space", [SPACE, "", "urn:other"])
 def test_each_refusal_is_told_with_its_key(bucket: Bucket, space: str) -> None:
-    """Refusals have the same errors as for single deletes. Missing objects are not failures."""
+    """Refusals have the errors of single deletes, and temporary ones are retried. Missing is no failure."""
     bucket.many = lambda _keys: result(
         ("a/1.snap", "AccessDenied", "Access Denied because object protected by object lock."),
         ("a/2 ü&amp;.snap", "SlowDown", "later"),
         ("a/3.snap", "NoSuchKey", ""),
         space=space,
     )
+    assert deleted(bucket) == {"a/1.snap": ObjectLockedError}
+    assert [asked.partition(" ")[0] for asked in bucket.asked] == ["many", "one"]
+    bucket.one = lambda _path: refusal(503, "SlowDown")
     assert deleted(bucket) == {"a/1.snap": ObjectLockedError, "a/2 ü&.snap": StorageThrottledError}
-    assert bucket.asked == ["many 3"]
+
+
+def test_codes_of_other_stores(bucket: Bucket) -> None:
+    """An object in the answer has no status, so none is made up for an unknown code."""
+    bucket.many = lambda _keys: result(
+        ("a/1.snap", "ObjectLockedByBucketPolicy", ""), ("a/3.snap", "Odd", "")
+    )
+    failed = bucket.store.delete_many(KEYS)
+    assert type(failed["a/1.snap"]) is ObjectLockedError
+    assert (type(failed["a/3.snap"]), failed["a/3.snap"].why[-6:]) == (StorageError, " (Odd)")
 
 
 def test_thousands_are_a_request_a_thousand(bucket: Bucket) -> None:

@@ -281,12 +281,14 @@ UNKNOWN_404 = [
 
 @pytest.mark.parametrize("reply", UNKNOWN_404, ids=["empty", "web page", "unknown code"])
 def test_unknown_404(server: Answering, reply: HttpResponse) -> None:
-    """An unknown 404 means a missing object only to a request for one object."""
+    """An unknown 404 means a missing object only to a request for one object, and only without a code."""
     server.reply = reply
     store = open_vendor("s3", server.url)
-    for read in (lambda: store.head(KEY), lambda: next(store.get(KEY))):
-        with pytest.raises(ObjectNotFoundError):
-            read()
+    with pytest.raises(ObjectNotFoundError):
+        store.head(KEY)
+    with pytest.raises(StorageError) as read:
+        next(store.get(KEY))
+    assert type(read.value) is (StorageError if "Unheard" in str(reply.body) else ObjectNotFoundError)
     writes: list[Callable[[], object]] = [
         lambda: store.put(KEY, iter([b"body"])),
         lambda: store.put(KEY, blocks(12)),
@@ -398,6 +400,16 @@ def test_conditions_are_refused(server: Answering, refusal: HttpResponse) -> Non
     assert len(there) == 1
 
 
+def test_a_store_without_conditional_deletes(server: Answering) -> None:
+    """Such as Backblaze B2. The object was looked at just before."""
+    there = HttpResponse(200, "x", {"ETag": '"1"', "Last-Modified": "Wed, 25 Nov 2026 02:00:00 GMT"})
+    replies = [there, there, HttpResponse(501, conflict("NotImplemented")), HttpResponse(204)]
+    server.first = lambda _method, _path: replies.pop(0)
+    store = open_vendor("s3", server.url)
+    store.delete_if_unchanged(store.head(KEY))
+    assert ["if-match" in request.headers for request in server.requests[2:]] == [True, False]
+
+
 def test_a_conflict_passes(server: Answering) -> None:
     """After a conflict with another write to the same key, the create is retried."""
     replies = [
@@ -405,7 +417,7 @@ def test_a_conflict_passes(server: Answering) -> None:
         HttpResponse(200, "", {"ETag": '"1"'}),
     ]
     server.first = lambda _method, _path: replies.pop(0)
-    assert open_vendor("s3", server.url).create(KEY, b"body").etag == '"1"'
+    assert open_vendor("s3", server.url, max_retries=1).create(KEY, b"body").etag == '"1"'
     assert replies == []
 
 

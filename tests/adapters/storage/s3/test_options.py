@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import hashlib
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -22,9 +24,11 @@ from tests.harness.storage.minio import Minio
 from tests.harness.storage.s3 import NAMESPACE
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 from bao_backup.core.storage.options import LockMode
 from bao_backup.ports import Store
 
@@ -59,7 +63,6 @@ def opened(minio: Minio, bucket: str, **options: Any) -> Store:
         endpoint=minio.url,
         part_size=5 * MIB,
         max_retries=1,
-        retry_timeout_seconds=5,
         **options,
     )
     return open_store(settings, s3_credentials(minio))
@@ -147,7 +150,8 @@ def test_checksum(locking: Minio, lockable: str, checksum: str, kind: str, end: 
     put_both(opened(locking, lockable, checksum=checksum))
     said = headers_of(locking, lockable, KEY, x_amz_checksum_mode="ENABLED")
     found = said[f"x-amz-checksum-{checksum.lower()}"]
-    assert said["x-amz-checksum-type"] == kind
+    # MinIO names the type only if it is not the default.
+    assert said.get("x-amz-checksum-type", "COMPOSITE") == kind
     assert found.endswith(end)
     assert ("-" in found) == bool(end)
 
@@ -220,12 +224,39 @@ def test_lock_of_the_bucket_at_a_busy_store(locking: Minio, lockable: str) -> No
             bucket=lockable,
             endpoint=proxy.url,
             max_retries=1,
-            retry_timeout_seconds=5,
             s3=S3Options(object_lock=True),
         )
         sent = open_store(settings, s3_credentials(locking)).create(RECEIPT, b"{}")
         assert proxy.count(Call.GET) == 2
     assert retention_of(locking, lockable, RECEIPT) == ("COMPLIANCE", sent.locked_until)
+
+
+def test_locked_objects_get_no_delete_marker(locking, lockable):
+    """A lock or a legal hold that somebody set later keeps the object visible. The others are deleted."""
+    store = opened(locking, lockable, s3=S3Options(object_lock=True))
+    for key in ("free", "held", "locked"):
+        store.create(key, b"x")
+    until = f"<RetainUntilDate>{datetime.now(UTC) + timedelta(days=1):%Y-%m-%dT%H:%M:%SZ}</RetainUntilDate>"
+    for key, what, body in (
+        ("held", "legal-hold", b"<LegalHold><Status>ON</Status></LegalHold>"),
+        ("locked", "retention", f"<Retention><Mode>GOVERNANCE</Mode>{until}</Retention>".encode()),
+    ):
+        digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
+        locking.root.ask("PUT", f"/{lockable}/{key}", {what: ""}, body, {"content-md5": digest})
+    for _ in range(2):  # the second time, "free" has a delete marker
+        kept = store.delete_many(["free", "held", "locked", "missing"])
+        assert {key: error.reason for key, error in kept.items()} == dict.fromkeys(
+            ("held", "locked"), "ObjectLocked"
+        )
+    assert keys(store) == ["held", "locked"]
+
+
+def test_a_bucket_without_locks_deletes(locking):
+    """Although the target expects locks."""
+    locking.root.make_bucket("never-locked")
+    store = opened(locking, "never-locked", s3=S3Options(object_lock=True))
+    store.create(RECEIPT, b"{}")
+    assert (store.delete_many([RECEIPT]), keys(store)) == ({}, [])
 
 
 def test_lock_by_a_longer_default(locking: Minio, lockable: str) -> None:
@@ -268,3 +299,15 @@ def test_lock_denied(locking: Minio, lockable: str) -> None:
         store.put(KEY, blocks(1))
     assert "s3:PutObjectRetention" in raised.value.hint
     assert keys(store) == []
+
+
+def test_a_pin_changes_the_tag(locking, lockable):
+    """And no other one. An object without the tag cannot be exempted."""
+    store = opened(locking, lockable, tags={"team": "a", EXPIRY_TAG: EXPIRES})
+    store.create(KEY, b"x")
+    for until, value in ((FOREVER, "pinned"), (None, EXPIRES)):
+        assert store.exempt(KEY, until)
+        tags = ET.fromstring(locking.root.ask("GET", f"/{lockable}/{KEY}", {"tagging": ""}).body)
+        assert {tag[0].text: tag[1].text for tag in tags[0]} == {"team": "a", EXPIRY_TAG: value}
+    locking.root.put(lockable, "untagged", b"x")
+    assert not store.exempt("untagged", FOREVER)

@@ -32,9 +32,14 @@ ALWAYS = None
 
 
 @pytest.mark.parametrize("kind", [CallFaultKind.RESET, CallFaultKind.CLOSE, CallFaultKind.STALL])
-def test_get_resumes(s3_store: Store, proxy: FaultyProxy, kind: CallFaultKind) -> None:
+def test_get_resumes(
+    s3_store: Store, s3_settings: Target, minio: Minio, proxy: FaultyProxy, kind: CallFaultKind
+) -> None:
     """A broken or stalled read continues at the same byte, as long as it makes progress."""
     s3_store.put(KEY, blocks(40))
+    if kind is CallFaultKind.STALL:  # on a busy machine, more requests time out than are meant to
+        hasty = msgspec.structs.replace(s3_settings, request_timeout_seconds=2, max_retries=20)
+        s3_store = open_store(hasty, s3_credentials(minio))
     proxy.set(CallFault(kind, Call.GET, times=2, at=0.4))
     assert read(s3_store) == b"".join(blocks(40))
     assert proxy.count(Call.GET) > 2
@@ -57,7 +62,7 @@ def test_get_replaced(s3_settings: Target, proxy: FaultyProxy, minio: Minio, buc
     """A read that breaks off is never finished with another object's bytes."""
     store = open_store(s3_settings, s3_credentials(minio))
     store.put(KEY, blocks(40, seed=1))
-    proxy.set(CallFault(CallFaultKind.STALL, Call.GET, at=0.5))
+    proxy.set(CallFault(CallFaultKind.CLOSE, Call.GET, at=0.5))
     chunks = store.get(KEY)
     first = next(chunks)
     minio.root.put(bucket, KEY, b"".join(blocks(40, seed=2)))
@@ -72,7 +77,7 @@ def test_get_replaced(s3_settings: Target, proxy: FaultyProxy, minio: Minio, buc
 def test_tls(minio_tls: Minio) -> None:
     """A private CA is trusted when it is given, and only then, unless verification is switched off."""
     assert minio_tls.ca_file is not None
-    settings = Target(bucket="tls-bucket", endpoint=minio_tls.url, max_retries=1, retry_timeout_seconds=2)
+    settings = Target(bucket="tls-bucket", endpoint=minio_tls.url, max_retries=1)
     credentials = s3_credentials(minio_tls)
     minio_tls.root.make_bucket("tls-bucket")
     authority = {"caCert": minio_tls.ca_file.read_text()}

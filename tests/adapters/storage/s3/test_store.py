@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 import pytest
+import time_machine
 from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 from tests.contracts.storage.stores import s3_credentials
 from tests.harness.process import wait_until
@@ -61,7 +62,7 @@ def test_concurrency(s3_settings: Target, proxy: FaultyProxy, minio: Minio, conc
         assert proxy.count(Call.PART) == concurrency
         proxy.release()
         upload.result()
-    assert proxy.count(Call.PART) >= 9  # a part that was held for too long is sent again
+    assert proxy.count(Call.PART) == 9
 
 
 def test_rights(proxy: FaultyProxy, minio: Minio, bucket: str, s3_settings: Target) -> None:
@@ -86,11 +87,14 @@ def test_sweep_slow(s3_settings: Target, minio: Minio, bucket: str) -> None:
     """An upload that was begun long ago but got a part since is alive; without more it dies."""
     store = open_store(s3_settings, s3_credentials(minio))
     upload = minio.root.begin_upload(bucket, KEY)
-    time.sleep(1.6)
+    time.sleep(0.1)
+    between = time.time()
+    time.sleep(0.1)
     minio.root.ask("PUT", f"/{bucket}/{KEY}", {"partNumber": "1", "uploadId": upload.upload_id}, b"x" * 10)
-    assert store.sweep(FOLDER, 1.5) == 0
-    time.sleep(1.6)
-    assert store.sweep(FOLDER, 1.5) == 1
+    with time_machine.travel(between + 60, tick=False):
+        assert store.sweep(FOLDER, 60) == 0
+    with time_machine.travel(time.time() + 61):
+        assert store.sweep(FOLDER, 60) == 1
     assert minio.root.uploads(bucket) == []
 
 
@@ -195,7 +199,7 @@ def test_put_fails(
     begun = time.monotonic()
     with pytest.raises(error) as raised:
         s3_store.put(KEY, source)
-    assert time.monotonic() - begun < 10
+    assert time.monotonic() - begun < 60  # no request has waited for its timeout
     assert source.closed
     assert code in raised.value.why
     assert minio.root.keys_in(bucket) == []
@@ -210,7 +214,7 @@ def test_put_fails(
     [(CallFaultKind.DROP, StorageError), (CallFaultKind.HOLD, StorageUnavailableError)],
 )
 def test_part_lost(
-    s3_store: Store,
+    s3_settings: Target,
     proxy: FaultyProxy,
     minio: Minio,
     bucket: str,
@@ -219,8 +223,10 @@ def test_part_lost(
 ) -> None:
     """Permanently broken or hanging parts end in an error that can be retried, and nothing is left."""
     proxy.set(CallFault(kind, Call.PART, nth=2, times=ALWAYS))
+    if kind is CallFaultKind.HOLD:
+        s3_settings = msgspec.structs.replace(s3_settings, request_timeout_seconds=7, max_retries=0)
     with pytest.raises(error) as raised:
-        s3_store.put(KEY, blocks(20))
+        open_store(s3_settings, s3_credentials(minio)).put(KEY, blocks(20))
     assert raised.value.transient
     assert minio.root.keys_in(bucket) == []
     assert minio.root.uploads(bucket) == []
@@ -262,3 +268,24 @@ def test_create_lost(
     there = minio.root.keys_in(bucket) == [KEY]
     assert there == (lost is CallFaultKind.LOSE)
     assert there or not isinstance(raised.value, ObjectExistsError)
+
+
+@pytest.mark.parametrize("call", [Call.PUT, Call.HEAD, Call.DELETE])
+def test_one_reset_of_a_small_request(s3_store, proxy, call):
+    """The request is repeated."""
+    proxy.set(CallFault(CallFaultKind.DROP, call))
+    s3_store.create(KEY, b"body")
+    assert s3_store.head(KEY).size == 4
+    s3_store.delete(KEY)
+    assert proxy.reached.is_set()
+    assert keys(s3_store) == []
+
+
+def test_the_request_after_a_refused_condition(s3_store):
+    """MinIO resets the connection after its refusal."""
+    for _ in range(20):
+        s3_store.create(KEY, b"first")
+        with pytest.raises(ObjectExistsError):
+            s3_store.create(KEY, b"second")
+        s3_store.delete(KEY)
+    assert keys(s3_store) == []

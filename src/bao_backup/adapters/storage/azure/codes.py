@@ -74,7 +74,7 @@ _CODES: tuple[CodeRow, ...] = (
     row(
         409,
         "BlobBeingRehydrated",
-        storage_errors.StorageUnavailableError,
+        storage_errors.ObjectArchivedError,
         "it is being restored from the archive tier",
         "try again later",
     ),

@@ -6,10 +6,11 @@ from email.utils import parsedate_to_datetime
 from urllib.parse import unquote
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.object_store.pages import ListingPage
+from bao_backup.adapters.storage.object_store.pages import ListingPage, listed_time
 from bao_backup.adapters.storage.object_store.small_objects import read_etag
-from bao_backup.core.bounds import bounded_size, bounded_time
+from bao_backup.core.bounds import bounded_size
 from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.providers.azure import AZURE
 
 
 def blobs_query(folder: str, token: str) -> dict[str, str]:
@@ -38,8 +39,9 @@ def _stored(blob: ET.Element) -> Stored:
     return Stored(
         key=unquote(key) if encoded else key,
         size=bounded_size(_property(blob, "Content-Length")),
-        modified=bounded_time(parsedate_to_datetime(_property(blob, "Last-Modified"))),
+        modified=listed_time(parsedate_to_datetime(_property(blob, "Last-Modified"))),
         etag=read_etag(_property(blob, "Etag")),
+        archived=_property(blob, "AccessTier") in AZURE.archive_classes,
     )
 
 

@@ -28,6 +28,7 @@ from bao_backup.adapters.storage.azure.identity import (
     choose_account,
 )
 from bao_backup.adapters.storage.azure.listing import blobs_query, read_blobs
+from bao_backup.adapters.storage.azure.tiers import AzureTiers
 from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCredentials
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import (
@@ -46,6 +47,7 @@ from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectSto
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
 from bao_backup.core.storage.facts import StoreFacts, UnknownFact
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.options import LockMode
@@ -134,6 +136,7 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
             credential_provider=login,
         )
     requests = AzureRequests(account, target.bucket, login, translator, target, authorities)
+    tiers = AzureTiers(account.name, target.bucket, translator, partial(_request, requests))
     place = ObjectStoreHandle(
         store,
         location,
@@ -145,6 +148,8 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
         check=lambda key: check_kept(key, AZURE.traits.refuses),
         lock=partial(_lock, requests) if target.object_lock else None,
         describe=partial(_describe, requests),
+        tiers=tiers,
+        exempt=tiers.exempt,
     )
     return AzureContainer(place, requests)
 
@@ -192,15 +197,22 @@ def _delete(requests: AzureRequests, key: str, etag: str | None = None) -> None:
 
 def _list_page(requests: AzureRequests, folder: str, token: str) -> ListingPage:
     """A page of the container. Raises ValueError or StorageError."""
-    url = f"{requests.account.url}/{requests.container}"
+    return read_blobs(read_xml(_request(requests, "list", "GET", "", blobs_query(folder, token), b"").body))
+
+
+def _request(
+    requests: AzureRequests, verb: str, method: str, key: str, query: Mapping[str, str], body: bytes
+) -> HttpAnswer:
+    """Send a request about a blob, or without a key about the container. Raises StorageError."""
+    asked = AuthorizedRequest(method, _url(requests, key).rstrip("/"), query, body=body)
 
     def attempt() -> HttpAnswer:
-        answer = _ask(requests, "list", "", AuthorizedRequest("GET", url, blobs_query(folder, token)))
+        answer = _ask(requests, verb, key, asked)
         if answer.status >= 300:
-            raise requests.translator.answered(answer.status, answer.text, "list", "", answer.headers)
+            raise requests.translator.answered(answer.status, answer.text, verb, key, answer.headers)
         return answer
 
-    return read_blobs(read_xml(call_with_retries(attempt, requests.target).body))
+    return call_with_retries(attempt, requests.target)
 
 
 def _lock(requests: AzureRequests, stored: Stored, until: datetime) -> datetime:
@@ -242,14 +254,15 @@ def _describe(requests: AzureRequests) -> StoreFacts:
     url = f"{requests.account.url}/{requests.container}"
 
     def attempt() -> HttpAnswer:
-        return _ask(requests, "look at", "", AuthorizedRequest("GET", url, {"restype": "container"}))
+        answer = _ask(requests, "look at", "", AuthorizedRequest("GET", url, {"restype": "container"}))
+        if answer.status >= 300 and answer.status != 403:
+            raise requests.translator.answered(answer.status, answer.text, "look at", "", answer.headers)
+        return answer
 
     answer = call_with_retries(attempt, requests.target)
     if answer.status == 403:
         unseen = UnknownFact.NOT_PERMITTED
         return StoreFacts(lock=unseen, encryption=unseen)
-    if answer.status >= 300:
-        raise requests.translator.answered(answer.status, answer.text, "look at", "", answer.headers)
     headers = answer.headers
     by_version = headers.get("x-ms-immutable-storage-with-versioning-enabled")
     by_policy = headers.get("x-ms-has-immutability-policy") == "true"
@@ -272,7 +285,7 @@ def _ask(requests: AzureRequests, verb: str, key: str, asked: AuthorizedRequest)
     if url.startswith("https:"):
         context = trusting(requests.authorities, unverified=target.insecure_skip_verify)
     request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        url, data=b"" if asked.method == "PUT" else None, method=asked.method, headers=dict(headers)
+        url, data=asked.body if asked.method == "PUT" else None, method=asked.method, headers=dict(headers)
     )
     doing = requests.translator.named(verb, key)
     return ask(
@@ -289,4 +302,9 @@ def _login_in_words(target: Target, credentials: Mapping[str, str], doing: str) 
     return choose_account(target, credentials, os.environ, doing).identity.in_words
 
 
-ADAPTER = StoreAdapter(open_azure, _login_in_words)
+def _expiries(target: Target, credentials: Mapping[str, str]) -> tuple[Expiry, ...]:
+    identity = choose_account(target, credentials, os.environ, "read the storage credentials").identity
+    return expiry_of(Credential.SAS, identity.end if isinstance(identity, SharedAccess) else None)
+
+
+ADAPTER = StoreAdapter(open_azure, _login_in_words, _expiries)

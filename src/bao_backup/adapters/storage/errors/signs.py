@@ -1,11 +1,12 @@
 """The meaning of status codes and phrases in a store's answer, as tables. A test covers each row.
 
-The first match counts: the code (in the provider's own table), a status without a body, the class, the
-status, then a phrase in the library's debug output.
+The first match counts: the code (in the provider's own table), a status without a body, the status, the
+class, then a phrase in the library's debug output.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import NamedTuple
 
@@ -108,13 +109,27 @@ BY_STATUS: Mapping[int, SignMeaning] = {
     429: THROTTLED,
     500: UNAVAILABLE,
     501: SignMeaning(
-        StorageError, "the store does not support this", "docs/stores.md says what each store needs"
+        StorageError, "the store does not support this", "docs/reference/stores.md says what each store needs"
     ),
     502: UNAVAILABLE,
     503: UNAVAILABLE,
     504: UNAVAILABLE,
     507: FULL,
 }
+
+_LOOK_UP = "look up this code in the store's documentation"
+UNKNOWN = SignMeaning(StorageError, "the store refused the request", _LOOK_UP)
+#: For answers with a code that no table has. With these statuses, the code could mean anything.
+WITH_UNKNOWN_CODE: Mapping[int, SignMeaning] = {
+    400: UNKNOWN,
+    403: DENIED._replace(hint=f"{_LOOK_UP}, and check the permissions"),
+    404: UNKNOWN,
+    409: UNKNOWN,
+    412: UNKNOWN,
+    416: UNKNOWN,
+}
+#: The names that compatible stores have for NoSuchKey.
+MISSING = re.compile(r"(?i)no_?such_?(key|object|file)|(key|object|file)?_?not_?found")
 
 #: Answers without a body, such as those to HEAD: only their status is known.
 WITHOUT_BODY: Mapping[int, SignMeaning] = {

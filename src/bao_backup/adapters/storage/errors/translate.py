@@ -27,17 +27,22 @@ from bao_backup.adapters.storage.errors.signs import (
     DENIED,
     ELSEWHERE,
     EXISTS,
+    MISSING,
     NO_ADDRESS,
     NO_OBJECT,
     OTHER,
     UNAVAILABLE,
+    UNKNOWN,
+    WITH_UNKNOWN_CODE,
     WITHOUT_BODY,
     SignMeaning,
 )
 from bao_backup.adapters.storage.http.proxy import PROXY_HINT
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import (
+    StorageDeniedError,
     StorageError,
+    StorageExpiredError,
     StorageKeyError,
     StorageLoginError,
     StorageUnavailableError,
@@ -47,7 +52,7 @@ from bao_backup.core.errors.storage import (
 
 MAX_DETAILS = 4000
 _STATUS = re.compile(r"status code: (\d{3})")
-_CODE = re.compile(r"<Code>([A-Za-z][A-Za-z0-9.:]{0,63})</Code>")
+_CODE = re.compile(r"<Code>([A-Za-z0-9][A-Za-z0-9.:_-]{0,63})</Code>")
 #: Headers of conditional writes, in the message of a store that does not support them.
 _CONDITION = re.compile(r"(?i)if-(?:none-)?match")
 #: Some answers repeat the request's signature, which names every header that it covers.
@@ -56,6 +61,8 @@ _SIGNED_HEADERS = re.compile(r"(?i)SignedHeaders=[^,\s]*")
 _NO_ANSWER = (StorageUnreachableError, StorageUntrustedError, StorageUnavailableError)
 #: The actions on a single object that may be missing.
 _OF_ONE_OBJECT = ("read", "look at", "delete")
+#: Errors that another login may avoid. Their other subtypes, locks and clocks, are the same for all.
+_OF_THE_LOGIN = (StorageDeniedError, StorageLoginError, StorageExpiredError, StorageKeyError)
 #: Requests whose answers have no body.
 _BODILESS = "Error performing HEAD "
 #: The reason in Google's JSON answers.
@@ -69,6 +76,8 @@ _SECRET_ELEMENT = re.compile(
 )
 #: The rejected value that some messages quote.
 _SECRET_QUOTE = re.compile(r"(?<=found in the HTTP request \\')[^']*|(?<=found in the HTTP request ')[^']*")
+#: How often the library has retried the request.
+_RETRIES = re.compile(r", after (\d+) retries, ")
 
 
 class _Answer(NamedTuple):
@@ -94,6 +103,14 @@ class Translator:
         self.no_keys: BaoBackupError | None = None
         #: The proxy that the library's requests go through, as `shown_proxy` names it; empty: none.
         self.proxy = ""
+        #: How to avoid the login of a person, if the credentials are from one.
+        self.other_login = ""
+
+    def add_other_login(self, error: StorageError) -> StorageError:
+        """Add `other_login` to the hint of a refusal, and return the error."""
+        if type(error) in _OF_THE_LOGIN and self.other_login not in error.hint:
+            error.hint = f"{error.hint}; {self.other_login}"
+        return error
 
     def hide(self, *secrets: str | None) -> None:
         """Remove these values from all further errors, too."""
@@ -122,7 +139,9 @@ class Translator:
             )
         answer = _Answer(verb, _found(_STATUS, text), _found(_CODE, text), text, {})
         meaning = self._located(self._meaning(error, answer), answer, key)
-        return self._error(doing, meaning, answer, details)
+        translated = self._error(doing, meaning, answer, details)
+        translated.retries = int(_found(_RETRIES, text) or 0)
+        return translated
 
     def answered(
         self,
@@ -137,16 +156,17 @@ class Translator:
         """The error for an answer to one of our own requests, without the library.
 
         Args:
-            status: the status of the answer.
+            status: the status of the answer. 0: it has none, as one object in the answer to a bulk delete.
             text: the body of the answer.
             verb: the action, for the error.
             key: the object. Empty for the bucket itself.
             headers: by their names in lower case. They contain the store's time and the bucket's region.
             creating: the request had the condition that the object does not exist.
         """
-        answer = _Answer(verb, str(status), _found(_CODE, text) or _found(_REASON, text), text, headers or {})
-        row = find_row(self._store.codes, answer.code, text)
-        meaning = row.meaning if row else _by_status(answer.status)
+        code = _found(_CODE, text) or _found(_REASON, text)
+        answer = _Answer(verb, str(status or ""), code, text, headers or {})
+        row = find_row(self._store.codes, code, text)
+        meaning = row.meaning if row else _by_status(answer.status, code)
         if creating and meaning is CHANGED:
             meaning = EXISTS
         meaning = self._located(meaning, answer, key)
@@ -159,11 +179,6 @@ class Translator:
         status = _found(_STATUS, text)
         answer = _SIGNED_HEADERS.sub("", text)
         return status == "501" or (status == "400" and _CONDITION.search(answer) is not None)
-
-    @staticmethod
-    def is_conflict(error: Exception) -> bool:
-        """Whether a conditional write failed because of another write to the same key."""
-        return _found(_CODE, str(error)) == "ConditionalRequestConflict"
 
     def named(self, verb: str, key: str = "") -> str:
         """Name the operation and its object, for errors."""
@@ -179,28 +194,26 @@ class Translator:
         return text
 
     def _located(self, meaning: SignMeaning, answer: _Answer, key: str) -> SignMeaning:
-        """The meaning. An unknown 404 means a missing object only for requests for one object."""
-        missing = meaning in (NO_OBJECT, WITHOUT_BODY[404]) and answer.status == "404"
+        """The meaning. An unknown 404 can mean a missing object only for requests for one object."""
+        missing = meaning in (NO_OBJECT, WITHOUT_BODY[404], UNKNOWN) and answer.status == "404"
         if not missing or (key and answer.verb in _OF_ONE_OBJECT):
             return meaning
         return meaning if find_row(self._store.codes, answer.code, answer.text) else NO_ADDRESS
 
     def _meaning(self, error: BaseException, answer: _Answer) -> SignMeaning:
-        row = find_row(self._store.codes, answer.code, answer.text)
-        # A failed create has the same code as an outdated ETag. Only the class differs. And the library uses
-        # this class for every conflict, where the code is more precise.
         if answer.status and _BODILESS in answer.text:
             return WITHOUT_BODY.get(int(answer.status)) or _by_status(answer.status)
-        if isinstance(error, exceptions.AlreadyExistsError) and (row is None or row.meaning is CHANGED):
+        row = find_row(self._store.codes, answer.code, answer.text)
+        if row is None and not answer.status:
+            by_words = (meaning for words, meaning in BY_WORDS if words in answer.text)
+            return BY_CLASS.get(type(error)) or next(by_words, OTHER)
+        meaning = row.meaning if row else _by_status(answer.status, answer.code)
+        # A failed create has the same answer as an outdated ETag, or is 304. The library's class tells them
+        # apart, but it has this class for every 409, too.
+        refused = meaning is CHANGED or answer.status == "304"
+        if refused and isinstance(error, exceptions.AlreadyExistsError):
             return EXISTS
-        if row is not None:
-            return row.meaning
-        by_class = BY_CLASS.get(type(error))
-        if by_class is not None:
-            return by_class
-        if answer.status:
-            return _by_status(answer.status)
-        return next((meaning for words, meaning in BY_WORDS if words in answer.text), OTHER)
+        return CHANGED if refused else meaning
 
     def _error(self, doing: str, meaning: SignMeaning, answer: _Answer, details: str) -> StorageError:
         """The error for this meaning, with further details from the answer."""
@@ -218,7 +231,8 @@ class Translator:
         elif self.proxy and not answer.status and issubclass(type_, _NO_ANSWER):
             why, hint = f"{why}, through the proxy {self.proxy}", PROXY_HINT
         codes = " ".join(part for part in (answer.status, answer.code) if part)
-        return type_(doing, f"{why} ({codes})" if codes else why, hint=hint, details=details)
+        why = f"{why} ({codes})" if codes else why
+        return self.add_other_login(type_(doing, why, hint=hint, details=details))
 
 
 def _found(pattern: re.Pattern[str], text: str) -> str:
@@ -226,5 +240,10 @@ def _found(pattern: re.Pattern[str], text: str) -> str:
     return match.group(1) if match else ""
 
 
-def _by_status(status: str) -> SignMeaning:
+def _by_status(status: str, code: str = "") -> SignMeaning:
+    """The meaning of an answer without a code, or with one that the store's table lacks."""
+    if not status:
+        return UNKNOWN
+    if code and int(status) in WITH_UNKNOWN_CODE and not (status == "404" and MISSING.fullmatch(code)):
+        return WITH_UNKNOWN_CODE[int(status)]
     return BY_STATUS.get(int(status)) or (UNAVAILABLE if status >= "500" else OTHER)

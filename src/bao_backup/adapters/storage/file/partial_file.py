@@ -22,6 +22,8 @@ _NAME = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
 _NO_LOCKS = (errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL)
 #: link(2) on file systems that have no hard links.
 _NO_LINKS = (errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK)
+#: After this many bytes, the kernel is told to start writing them to the disk.
+_WRITE_BEHIND = 16 << 20
 
 
 class _PartialFileLock(Enum):
@@ -46,12 +48,19 @@ class PartialFile:
         self._calls = calls
         self._name, self._file = _new(folder, calls)
         self.has_links = True
+        self._size = self._advised = 0
 
     def write(self, chunk: bytes) -> None:
         """Append a chunk."""
         rest = memoryview(chunk)
         while rest:
             rest = rest[self._calls.write(self._file, rest) :]
+        self._size += len(chunk)
+        if self._size - self._advised >= _WRITE_BEHIND and hasattr(os, "posix_fadvise"):
+            # Linux starts to write at this advice, so little is left for fsync, which reports all errors.
+            with suppress(OSError):
+                os.posix_fadvise(self._file, self._advised, 0, os.POSIX_FADV_DONTNEED)
+            self._advised = self._size
 
     def rename(self, name: str) -> os.stat_result:
         """Give the file the name `name`, and replace any other object. It is on disk when this returns."""

@@ -115,6 +115,14 @@ class FolderStore:
             if key > after and not is_partial(entry.name):
                 yield _stored(key, entry.status)
 
+    def list_tiers(self, prefix: str) -> Iterator[Stored]:
+        """As `list`: a folder has no tiers."""
+        return self.list(prefix)
+
+    def exempt(self, _key: str, _until: datetime | None, /) -> bool:
+        """Do nothing: a folder has no lifecycle rules."""
+        return False
+
     def delete(self, key: str) -> None:
         """Remove the file; its folders stay."""
         *folders, name = _names(key)

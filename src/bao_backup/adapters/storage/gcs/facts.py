@@ -8,7 +8,7 @@ import msgspec
 
 from bao_backup.adapters.storage.gcs.reader import BucketReader
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
-from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
 
 _FIELDS = "versioning,retentionPolicy,objectRetention,lifecycle,encryption"
 _DAY = 24 * 3600
@@ -16,6 +16,7 @@ _DAY = 24 * 3600
 _ABANDONED = (ExpiryRule(id="of Google", days=7),)
 #: Conditions of a rule about age and prefix. All others limit it to some objects.
 _PLAIN = {"age", "matchesPrefix", "isLive"}
+_AT_ONCE = _PLAIN | {"createdBefore", "matchesSuffix", "matchesStorageClass"}
 
 
 class _On(msgspec.Struct):
@@ -90,10 +91,15 @@ def _facts(bucket: _Bucket) -> StoreFacts:
 
 def _expiries(rule: _Rule) -> list[ExpiryRule]:
     """The expiry rules in a lifecycle rule, one for each prefix."""
-    age = rule.condition.get("age")
+    date = "" if "age" in rule.condition else str(rule.condition.get("createdBefore", ""))
+    # Without an age, a rule acts at once, unless a condition is about old versions or a custom time.
+    age = rule.condition.get("age", 0 if rule.condition.keys() <= _AT_ONCE else None)
     if rule.action.type != "Delete" or not isinstance(age, int) or rule.condition.get("isLive") is False:
         return []
     named = rule.condition.get("matchesPrefix")
     prefixes = [str(each) for each in named] if isinstance(named, list) and named else [""]
     conditional = bool(rule.condition.keys() - _PLAIN)
-    return [ExpiryRule(prefix=prefix, days=age, conditional=conditional) for prefix in prefixes]
+    return [
+        ExpiryRule(prefix=prefix, days=age, conditional=conditional, date=date, spares=SparedPins.ENDLESS)
+        for prefix in prefixes
+    ]

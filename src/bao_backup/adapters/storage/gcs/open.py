@@ -7,7 +7,7 @@ when a program is killed, while resumable uploads in the JSON API expire.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
 from urllib.parse import quote, urlencode
@@ -19,9 +19,10 @@ from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCreden
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.codes import STORE
+from bao_backup.adapters.storage.gcs.holds import exempt
 from bao_backup.adapters.storage.gcs.identity import Identity, choose_identity
 from bao_backup.adapters.storage.gcs.reader import BucketReader
-from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvider, GoogleToken, fetch
+from bao_backup.adapters.storage.gcs.token_services import METADATA_SCOPE, GoogleCredentialProvider, fetch
 from bao_backup.adapters.storage.gcs.uploads import LARGEST, CreatedObject, GcsUploads
 from bao_backup.adapters.storage.http.connection import (
     checked_authorities,
@@ -33,6 +34,7 @@ from bao_backup.adapters.storage.http.connection import (
 )
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
+from bao_backup.adapters.storage.object_store.lost_answers import write_once
 from bao_backup.adapters.storage.object_store.pages import ListingPage, page_query, read_page
 from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
 from bao_backup.core.documents.target import Target
@@ -65,12 +67,17 @@ class GoogleBucket(CloudStore):
 
     def create(self, key: str, body: bytes) -> Stored:
         """One request that the store refuses when there is such an object."""
-        return self._sent(key, len(body), self._uploads.create(self._check(key), body))
+        self._check(key)
+        return write_once(
+            self, key, body, lambda: self._sent(key, len(body), self._uploads.create(key, body))
+        )
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
         """One request that the store refuses when the object is of another generation."""
-        key = self._check(stored.key)
-        return self._sent(key, len(body), self._uploads.replace(key, body, stored.version or ""))
+        key, old = self._check(stored.key), stored.version or ""
+        return write_once(
+            self, key, body, lambda: self._sent(key, len(body), self._uploads.replace(key, body, old))
+        )
 
     def _sent(self, key: str, size: int, made: CreatedObject) -> Stored:
         """Add the ETag of the XML API, which `head` and `list` also return.
@@ -115,9 +122,11 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
         credentials.get("caCert", ""), "read caCert beside the storage credentials"
     )
     translator = Translator(location, STORE)
-    login = GoogleCredentialProvider(
-        _fetching(fresh, location, authorities, translator, target.proxy), translator
+    # The token service is another server than the store: its certificate is always verified.
+    asking = RequestContext(
+        f"log in to {location}", lambda: trusting(authorities, unverified=False), translator, target.proxy
     )
+    login = GoogleCredentialProvider(lambda: fetch(fresh(), asking), translator)
     with translator.doing("open"):
         store = GCSStore(
             target.bucket,
@@ -130,6 +139,10 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
     uploads = GcsUploads(endpoint, login, translator, target, trust)
 
     reader = BucketReader(endpoint, login, translator, target, trust)
+
+    # A translator remembers a failed login, and that of holds must not explain other errors.
+    apart = Translator(location, STORE)
+    for_holds = GoogleCredentialProvider(lambda: fetch(fresh(), asking, METADATA_SCOPE), apart)
 
     def describe() -> StoreFacts:
         from bao_backup.adapters.storage.gcs.facts import ask_facts  # noqa: PLC0415 - rarely wanted
@@ -144,6 +157,7 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
         uploads.delete,
         list_page=partial(_list_page, reader),
         describe=describe,
+        exempt=partial(exempt, reader._replace(login=for_holds, translator=apart)),
     )
     return GoogleBucket(place, target, uploads)
 
@@ -152,17 +166,6 @@ def _list_page(reader: BucketReader, folder: str, token: str) -> ListingPage:
     """A page by Google's XML API. Raises ValueError or StorageError."""
     query = urlencode(page_query(folder, token), quote_via=quote)
     return read_page(read_xml(reader.get("list", f"{quote(reader.target.bucket, safe='')}?{query}").body))
-
-
-def _fetching(
-    fresh: ReloadedCredentials[Identity], location: str, authorities: str, translator: Translator, proxy: str
-) -> Callable[[], GoogleToken]:
-    """A function that gets the current access token. Sends no request yet."""
-    # The token service is another server than the store: its certificate is always verified.
-    asking = RequestContext(
-        f"log in to {location}", lambda: trusting(authorities, unverified=False), translator, proxy
-    )
-    return lambda: fetch(fresh(), asking, datetime.now(UTC))
 
 
 def _login_in_words(_target: Target, credentials: Mapping[str, str], doing: str) -> str:

@@ -1,4 +1,4 @@
-"""Sends our own read requests to a Google bucket."""
+"""Sends our own requests to a Google bucket, except uploads and deletions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bao_backup.core.documents.target import Target
 
 
 class BucketReader(NamedTuple):
-    """The context of requests that only read."""
+    """The context of these requests."""
 
     #: The service's URL, without a slash at its end.
     service: str
@@ -26,12 +26,19 @@ class BucketReader(NamedTuple):
 
     def get(self, verb: str, path: str) -> HttpAnswer:
         """Get the resource at `path`. `verb` is the action, for errors. Raises StorageError."""
-        return call_with_retries(lambda: self._get(verb, path), self.target)
+        return call_with_retries(lambda: self._send(verb, path), self.target)
 
-    def _get(self, verb: str, path: str) -> HttpAnswer:
+    def patch(self, verb: str, path: str, body: bytes) -> HttpAnswer:
+        """Change the resource at `path` by this JSON. Raises StorageError."""
+        return call_with_retries(lambda: self._send(verb, path, body), self.target)
+
+    def _send(self, verb: str, path: str, body: bytes | None = None) -> HttpAnswer:
+        typed = {"Content-Type": "application/json"} if body else {}
         request = urllib.request.Request(  # noqa: S310 - the scheme was checked: http or https
             f"{self.service}/{path}",
-            headers={"Authorization": f"Bearer {self.login.current().token}"},
+            headers={"Authorization": f"Bearer {self.login.current().token}", **typed},
+            data=body,
+            method="PATCH" if body else "GET",
         )
         answer = ask(
             request,

@@ -235,7 +235,9 @@ class GcsUploads:
         """The offset at which the upload continues. Raises StorageError if it cannot continue."""
         doing = self._doing(session.key)
         if answer.status in (404, 410):
-            raise StorageUnavailableError(doing, f"the store discarded the upload ({answer.status})")
+            error = StorageUnavailableError(doing, f"the store discarded the upload ({answer.status})")
+            error.restartable = self._target.max_retries > 0
+            raise error
         if answer.status != 308:
             raise self._translator.answered(answer.status, answer.text, "upload", session.key, answer.headers)
         match = _RANGE.fullmatch(answer.headers.get("range", ""))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, urlsplit
 
 from bao_backup.adapters.storage.http.proxy import proxy_for
+from bao_backup.adapters.storage.http.retry import LONGEST
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.plain_http import is_exposed
@@ -23,6 +24,8 @@ ENDPOINT = "spec.backup.target.endpoint"
 DEAD_URL = "http://127.0.0.1:9"
 #: Another such port. Redirects to other hosts end there.
 NOWHERE = "http://127.0.0.1:1"
+#: Seconds for which a signed request can be sent again. Stores accept it for 15 minutes.
+SIGNATURE_LIFE = 600
 
 
 def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
@@ -91,10 +94,21 @@ def _host_without_proxy(endpoint: str) -> str:
 
 
 def retry_options(target: Target) -> RetryConfig:
-    """How often the library retries a request."""
+    """How often and how long the library retries a request.
+
+    Its time counts from the first attempt, so one timeout is added. It retries with the first signature:
+    later retries are left to `call_with_retries`.
+    """
+    wanted = target.retry_timeout_seconds
+    seconds = max(wanted, min(target.request_timeout_seconds + wanted, SIGNATURE_LIFE))
     return {
         "max_retries": target.max_retries,
-        "retry_timeout": timedelta(seconds=target.retry_timeout_seconds),
+        "retry_timeout": timedelta(seconds=seconds),
+        "backoff": {
+            "init_backoff": timedelta(seconds=target.first_retry_pause),
+            "max_backoff": timedelta(seconds=LONGEST),
+            "base": 2,
+        },
     }
 
 
@@ -114,6 +128,9 @@ def checked_authorities(authorities: str, doing: str) -> str:
 def trusting(authorities: str, *, unverified: bool) -> ssl.SSLContext:
     """A TLS context that trusts these CAs, and the system's or those in SSL_CERT_FILE. It takes 20 ms."""
     context = ssl.create_default_context()
+    # As the library does, with every version of Python: trust an intermediate CA, and one without key usage.
+    context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
+    context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
     if authorities:
         context.load_verify_locations(cadata=authorities)
     if unverified:

@@ -94,6 +94,8 @@ def _connection(request: urllib.request.Request, route: Route) -> HTTPConnection
     host = request.host
     proxy = urlsplit(route.proxy)
     at = proxy.netloc.rpartition("@")[2] or host
+    if proxy.scheme == "http" and proxy.port is None:
+        at = f"{at.removesuffix(':')}:80"  # otherwise the default port would be the store's
     connection: _Connected
     if request.type == "https":
         # Without a context, Python would read all CAs of the system.

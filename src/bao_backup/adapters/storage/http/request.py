@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.http.link import Link, Route
-from bao_backup.adapters.storage.http.proxy import PROXY_HINT, proxy_for, shown_proxy
+from bao_backup.adapters.storage.http.proxy import PROXY_HINT, is_plain, proxy_for, shown_proxy
 from bao_backup.core.errors.storage import (
     StorageError,
     StorageUnavailableError,
@@ -62,9 +62,15 @@ def ask(
         connect_timeout: seconds for connecting, including TLS. 0: the same as `timeout`.
         link: keeps the connection for the next request. None: close the connection.
 
-    Raises StorageUntrustedError, StorageUnreachableError or StorageUnavailableError.
+    Raises StorageUntrustedError, StorageUnreachableError or StorageUnavailableError, and StorageError for a
+    proxy that is not `is_plain`.
     """
     through = proxy_for(request.full_url, proxy) if through_proxy else ""
+    if not is_plain(through):  # it would get its password without TLS
+        why = (
+            f"this request cannot use a proxy with {through.partition('://')[0]}:// ({shown_proxy(through)})"
+        )
+        raise StorageError(doing, why, hint="use a proxy with http://, or add the host to NO_PROXY")
     route = Route(timeout, connect_timeout or timeout, context, through)
     with ExitStack() as ending:
         used = link or ending.enter_context(Link())

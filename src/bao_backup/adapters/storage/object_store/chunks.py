@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator
+
+from isal.isal_zlib import crc32
 
 from bao_backup.core.errors.storage import StorageError
 
@@ -10,20 +13,37 @@ from bao_backup.core.errors.storage import StorageError
 class ChunkSource:
     """Passes on the chunks of an iterator, and keeps the exception that it raised."""
 
-    def __init__(self, chunks: Iterator[bytes], most: int) -> None:
-        """`most`: the largest size of one object, in bytes."""
+    def __init__(self, chunks: Iterator[bytes], most: int, *, summed: bool = False) -> None:
+        """`most`: the largest size of one object, in bytes. `summed`: compute `crc`."""
         self._chunks = chunks
         self._most = most
+        self._summed = summed
+        self._ahead: deque[bytes] = deque()
         self.size = 0
+        #: The CRC-32 of the chunks so far.
+        self.crc = 0
+        self.begun = self.ended = False
         self.raised: BaseException | None = None
+
+    def exceeds(self, size: int) -> bool:
+        """Whether there are more than `size` bytes. Reads that far ahead, and raises the source's errors."""
+        for chunk in self._chunks:
+            self._ahead.append(chunk)
+            size -= len(chunk)
+            if size < 0:
+                return True
+        return False
 
     def __iter__(self) -> Iterator[bytes]:
         return self
 
     def __next__(self) -> bytes:
+        self.begun = True
         try:
-            chunk = next(self._chunks)
+            chunk = self._ahead.popleft() if self._ahead else next(self._chunks)
             self.size += len(chunk)
+            if self._summed:
+                self.crc = crc32(chunk, self.crc)
             if self.size > self._most:
                 raise StorageError(
                     "upload the snapshot",
@@ -31,6 +51,7 @@ class ChunkSource:
                     hint="raise spec.backup.target.partSize",
                 )
         except StopIteration:
+            self.ended = True
             raise
         except BaseException as error:
             self.raised = error

@@ -8,7 +8,7 @@ for an empty list, even a web page.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import NamedTuple
 from urllib.parse import unquote_plus
 from xml.etree import ElementTree as ET
@@ -21,6 +21,8 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import check_key
 
 _BROKEN = "upgrade the store: its lists cannot be read"
+#: Objects on the first page after a key: those of a batch of deletions fit.
+SHORT_PAGE = 200
 
 
 class ListingPage(NamedTuple):
@@ -55,6 +57,28 @@ def list_pages(ask: Callable[[str], ListingPage], doing: str) -> Iterator[Stored
         token = page.next_token
 
 
+def list_after(
+    after: str, short_page: Callable[[str], ListingPage], list_all: Callable[[str], Iterator[Stored]]
+) -> Iterator[Stored]:
+    """Yield the objects after a key, the first ones from a short page: most callers need no more.
+
+    Both functions take the key after which they begin. If the short page fails, `list_all` does all the work,
+    and raises the errors.
+    """
+    try:
+        page = short_page(after)
+    except (StorageError, ValueError):
+        page = ListingPage((), "")
+    keys = [stored.key for stored in page.objects]
+    # Some stores answer a key that they do not expect with an empty page.
+    if not keys or keys != sorted(keys) or not all(key > after and _is_valid(key) for key in keys):
+        yield from list_all(after)
+        return
+    yield from page.objects
+    if page.next_token or len(keys) >= SHORT_PAGE:
+        yield from list_all(keys[-1])
+
+
 def page_query(folder: str, token: str) -> dict[str, str]:
     """The parameters of a request for a page of S3 or Google. An empty folder means the whole bucket."""
     query = {"list-type": "2", "encoding-type": "url"}
@@ -77,7 +101,7 @@ def read_page(answer: ET.Element) -> ListingPage:
         Stored(
             key=decode(each.findtext("Key", "")),
             size=bounded_size(each.findtext("Size", "")),
-            modified=bounded_time(datetime.fromisoformat(each.findtext("LastModified", ""))),
+            modified=listed_time(datetime.fromisoformat(each.findtext("LastModified", ""))),
             etag=read_etag(each.findtext("ETag")),
         )
         for each in answer.iter("Contents")
@@ -88,6 +112,14 @@ def read_page(answer: ET.Element) -> ListingPage:
     if not token:
         raise ValueError("it names no next page")
     return ListingPage(objects, token)
+
+
+def listed_time(moment: datetime) -> datetime:
+    """The time in UTC, or the nearest one in bounds: one object must not hide the others."""
+    try:
+        return bounded_time(moment)
+    except ValueError:
+        return datetime(1970 if moment.year < 1970 else 2200, 1, 1, tzinfo=UTC)
 
 
 def _is_valid(key: str) -> bool:

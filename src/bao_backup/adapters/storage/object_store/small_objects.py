@@ -7,24 +7,30 @@ conditional requests".
 
 from __future__ import annotations
 
-import time
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import obstore
 
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.core.errors.storage import ObjectChangedError, ObjectExistsError, ObjectNotFoundError
+from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import (
+    ObjectChangedError,
+    ObjectExistsError,
+    ObjectLockedError,
+    ObjectNotFoundError,
+    StorageError,
+)
 from bao_backup.core.storage.objects import Stored
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
-    from obstore import PutMode, PutResult, UpdateVersion
+    from obstore import ObjectMeta, PutMode, PutResult, UpdateVersion
     from obstore.store import ObjectStore
 
-#: Attempts of a write that conflicts with another one to the same key, and the first pause in seconds.
-ATTEMPTS = 4
-WAIT = 0.2
+T = TypeVar("T")
 
 
 class ObjectOptions(NamedTuple):
@@ -37,52 +43,73 @@ class ObjectOptions(NamedTuple):
 class SmallObjects:
     """Writes small objects into one bucket; any thread may."""
 
-    def __init__(self, client: ObjectStore, translator: Translator, options: ObjectOptions) -> None:
+    def __init__(
+        self, client: ObjectStore, translator: Translator, options: ObjectOptions, target: Target
+    ) -> None:
+        self._target = target
         self._client = client
         self._translator = translator
         self._options = options
         #: False once the store has refused a condition.
         self.conditional = True
 
+    def ask(self, verb: str, key: str, request: Callable[[], T]) -> T:
+        """Call the library, and retry the failures that it does not retry. Raises StorageError."""
+
+        def attempt() -> T:
+            with self._translator.doing(verb, key):
+                return request()
+
+        return call_with_retries(attempt, self._target)
+
+    def head(self, key: str) -> ObjectMeta:
+        """Describe an object. Raises ObjectNotFoundError, or another StorageError."""
+        return self.ask("look at", key, lambda: obstore.head(self._client, key))
+
     def create(self, key: str, body: bytes) -> PutResult:
         """Write an object if there is none. Raises ObjectExistsError, or another StorageError."""
-        with self._translator.doing("create", key):
-            result = self._put(key, body, "create") if self.conditional else None
-            if result is None:
-                self._refuse_existing(key)
-                result = self._write(key, body, "overwrite")
+        try:
+            result = self.ask("create", key, lambda: self._put(key, body, "create"))
+        except StorageError as error:
+            # Some stores check a lock before the condition, or have a code of their own for it.
+            if type(error) in (ObjectLockedError, StorageError) and self._is_seen(key):
+                raise self._exists(key, error.retries) from error
+            raise
+        if result is not None:
             return result
+        with suppress(ObjectNotFoundError):
+            self.head(key)
+            raise self._exists(key)
+        return self.ask("create", key, lambda: self._write(key, body, "overwrite"))
 
     def replace(self, stored: Stored, body: bytes) -> PutResult:
         """Replace the object `stored`. Raises ObjectChangedError, or another StorageError."""
+        key = stored.key
         seen: UpdateVersion = {}
         if stored.etag is not None:
             seen["e_tag"] = stored.etag
         if stored.version is not None:
             seen["version"] = stored.version
         try:
-            with self._translator.doing("upload", stored.key):
-                result = self._put(stored.key, body, seen) if self.conditional else None
-                if result is None:
-                    self._refuse_changed(stored)
-                    result = self._write(stored.key, body, "overwrite")
+            result = self.ask("upload", key, lambda: self._put(key, body, seen))
+            if result is not None:
                 return result
+            if read_etag(self.head(key)["e_tag"]) != stored.etag:
+                raise ObjectChangedError(self._translator.named("upload", key), "it was replaced meanwhile")
+            return self.ask("upload", key, lambda: self._write(key, body, "overwrite"))
         except ObjectNotFoundError as error:
             raise ObjectChangedError(error.doing, "it was deleted meanwhile") from error
 
     def _put(self, key: str, body: bytes, mode: PutMode) -> PutResult | None:
         """Write an object under a condition. None if the store does not support conditions."""
-        for attempt in range(ATTEMPTS):
+        if self.conditional:
             try:
                 return self._write(key, body, mode)
             except Exception as error:
-                if self._translator.refuses_conditions(error):
-                    self.conditional = False
-                    return None
-                if not self._translator.is_conflict(error) or attempt + 1 == ATTEMPTS:
+                if not self._translator.refuses_conditions(error):
                     raise
-            time.sleep(WAIT * 2**attempt)
-        raise AssertionError("the last attempt returns or raises")
+                self.conditional = False
+        return None
 
     def _write(self, key: str, body: bytes, mode: PutMode) -> PutResult:
         options = self._options
@@ -96,20 +123,17 @@ class SmallObjects:
             use_multipart=False,
         )
 
-    def _refuse_existing(self, key: str) -> None:
+    def _is_seen(self, key: str) -> bool:
         try:
-            with self._translator.doing("look at", key):
-                obstore.head(self._client, key)
-        except ObjectNotFoundError:
-            return
-        raise ObjectExistsError(self._translator.named("create", key), "there is one already")
+            self.head(key)
+        except StorageError:
+            return False
+        return True
 
-    def _refuse_changed(self, stored: Stored) -> None:
-        with self._translator.doing("look at", stored.key):
-            there = obstore.head(self._client, stored.key)
-        if read_etag(there["e_tag"]) != stored.etag:
-            doing = self._translator.named("upload", stored.key)
-            raise ObjectChangedError(doing, "it was replaced meanwhile")
+    def _exists(self, key: str, retries: int = 0) -> ObjectExistsError:
+        error = ObjectExistsError(self._translator.named("create", key), "there is one already")
+        error.retries = retries
+        return error
 
 
 def read_etag(text: str | None) -> str | None:

@@ -15,13 +15,17 @@ from obstore.exceptions import InvalidPathError
 
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import NOWHERE
-from bao_backup.adapters.storage.http.proxy import shown_proxy
+from bao_backup.adapters.storage.http.proxy import is_plain, shown_proxy
+from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
+from bao_backup.adapters.storage.object_store.lost_answers import find_arrived, write_once
 from bao_backup.adapters.storage.object_store.object_reading import ObjectReading
-from bao_backup.adapters.storage.object_store.pages import ListingPage, list_pages
+from bao_backup.adapters.storage.object_store.pages import ListingPage, list_after, list_pages
 from bao_backup.adapters.storage.object_store.small_objects import ObjectOptions, SmallObjects, read_etag
+from bao_backup.adapters.storage.object_store.tiers import Exempt, Tiers, with_thaw_command
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
     ObjectChangedError,
     ObjectNotFoundError,
     StorageError,
@@ -37,9 +41,8 @@ if TYPE_CHECKING:
 
 #: Objects on each page of a listing.
 PAGE = 1000
-#: Attempts to continue a broken read that makes no progress, and the first pause in seconds.
+#: Attempts to continue a broken read that makes no progress.
 READ_TRIES = 3
-READ_WAIT = 0.2
 
 _BROKEN_LIST = "upgrade the store: its lists do not advance"
 
@@ -64,6 +67,8 @@ class ObjectStoreHandle(NamedTuple):
     list_page: Callable[[str, str], ListingPage]
     #: Returns a key that this store does not change, or raises ConfigurationError.
     check: Callable[[str], str] = check_key
+    #: Gets a short page of a folder after a key. The library always asks for a whole one.
+    short_page: Callable[[str, str], ListingPage] | None = None
     #: Deletes many objects with few requests. None: one request for each object.
     delete_many: DeleteMany | None = None
     #: None: objects are not locked after their upload.
@@ -72,6 +77,11 @@ class ObjectStoreHandle(NamedTuple):
     confirm: Callable[[Stored], None] | None = None
     #: Returns the facts of the bucket. Raises StorageError.
     describe: Callable[[], StoreFacts] = StoreFacts
+    #: None: every object can be read at once.
+    tiers: Tiers | None = None
+    exempt: Exempt = lambda _key, _until: False
+    #: Returns another client for this upload, or None. It may read ahead in the source.
+    upload_client: Callable[[str, ChunkSource], ObjectStore | None] | None = None
 
 
 class CloudStore:
@@ -88,14 +98,18 @@ class CloudStore:
         self._delete_many = place.delete_many
         self._delete_exactly = place.delete_exactly
         self._list_page = place.list_page
+        self._short_page = place.short_page if is_plain(proxy) else None
         self._describe = place.describe
+        self._tiers = place.tiers if is_plain(proxy) else None
+        self._exempt = place.exempt
+        self._upload_client = place.upload_client or (lambda _key, _source: None)
         self._target = target
         self._lock = place.lock
         self._confirm = place.confirm
         of_class = {"Storage-Class": target.storage_class} if target.storage_class else {}
         self._attributes = {**of_class, **target.metadata} or None
         options = ObjectOptions(self._attributes, target.tags)
-        self._small = SmallObjects(place.client, place.translator, options)
+        self._small = SmallObjects(place.client, place.translator, options, target)
 
     @property
     def location(self) -> str:
@@ -113,12 +127,28 @@ class CloudStore:
         The library reads the chunks in the calling thread, and panics if it is called again there. So their
         source must not use such a store in this thread.
         """
-        source, begun = ChunkSource(chunks, self._target.part_size * MAX_PARTS), datetime.now(UTC)
+        source = ChunkSource(chunks, self._target.part_size * MAX_PARTS, summed=True)
+        begun = datetime.now(UTC)
         # The library does not close the iterator if a request fails.
         try:
-            with self._translator.doing("upload", self._check(key)):
+            client = self._upload_client(self._check(key), source) or self._client
+            sent = call_with_retries(lambda: self._upload(client, key, source), self._target)
+        except BaseException:
+            if source.raised is not None:
+                raise source.raised from None
+            raise
+        finally:
+            close(chunks)
+        if isinstance(sent, StorageError):
+            sent = self._after_failure(key, source, sent)
+        return self._finished(sent, begun)
+
+    def _upload(self, client: ObjectStore, key: str, source: ChunkSource) -> Stored | StorageError:
+        """Upload once. An error is raised while a retry has all the data, and returned later."""
+        try:
+            with self._translator.doing("upload", key):
                 result = obstore.put(
-                    self._client,
+                    client,
                     key,
                     source,
                     attributes=self._attributes,
@@ -126,26 +156,33 @@ class CloudStore:
                     chunk_size=self._target.part_size,
                     max_concurrency=self._target.concurrency,
                 )
-        except BaseException:
-            if source.raised is not None:
-                raise source.raised from None
-            raise
-        finally:
-            close(chunks)
-        return self._finished(_sent(key, source.size, result), begun)
+        except StorageError as error:
+            if not source.begun:
+                raise
+            return error
+        return _sent(key, source.size, result)
+
+    def _after_failure(self, key: str, source: ChunkSource, error: StorageError) -> Stored:
+        """Return the object if only the answer to the completion was lost. Otherwise raise the error."""
+        if source.raised is not None:
+            raise source.raised
+        doubtful = source.ended and (error.transient or error.retries)
+        if doubtful and (arrived := find_arrived(self, key, source.size, source.crc)):
+            return arrived
+        error.restartable = error.transient and error.retries < self._target.max_retries
+        raise error
 
     def create(self, key: str, body: bytes) -> Stored:
         """One request that the store refuses if the object exists."""
-        begun = datetime.now(UTC)
-        result = self._small.create(self._check(key), body)
-        return self._finished(_sent(key, len(body), result), begun)
+        return self._write(self._check(key), body, lambda: self._small.create(key, body))
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
         """As `create`, but with the condition that the object is still the one that `stored` describes."""
+        return self._write(self._check(stored.key), body, lambda: self._small.replace(stored, body))
+
+    def _write(self, key: str, body: bytes, write: Callable[[], PutResult]) -> Stored:
         begun = datetime.now(UTC)
-        self._check(stored.key)
-        result = self._small.replace(stored, body)
-        return self._finished(_sent(stored.key, len(body), result), begun)
+        return self._finished(write_once(self, key, body, lambda: _sent(key, len(body), write())), begun)
 
     def _finished(self, stored: Stored, begun: datetime) -> Stored:
         """Verify and lock a new object, if configured. Delete it if that fails."""
@@ -168,21 +205,31 @@ class CloudStore:
 
     def head(self, key: str) -> Stored:
         """One request. The answer does not distinguish a missing bucket from a missing object."""
-        with self._translator.doing("look at", self._check(key)):
-            return _stored(obstore.head(self._client, key))
+        return _stored(self._small.head(self._check(key)))
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
         """List in pages of 1,000, requested on demand. Keys that no backup can have are left out."""
         folder = check_prefix(prefix)
+        if after and self._short_page is not None:
+            yield from list_after(after, partial(self._short_page, folder), partial(self._list, folder))
+        else:
+            yield from self._list(folder, after)
+
+    def _list(self, folder: str, after: str) -> Iterator[Stored]:
         with self._translator.doing("list", folder):
             pages = obstore.list(self._client, folder or None, offset=after or None, chunk_size=PAGE)
-        first, last = None, after
+        first, last, ordered = None, after, True
         while True:
-            with self._translator.doing("list", folder):
-                try:
-                    page = next(pages, None)
-                except InvalidPathError:
-                    break  # there is an object with a key such as "a//b"
+            try:
+                with self._translator.doing("list", folder):
+                    try:
+                        page = next(pages, None)
+                    except InvalidPathError:
+                        break  # there is an object with a key such as "a//b"
+            except StorageError as error:
+                if not (error.transient and self._target.max_retries and ordered) or error.retries:
+                    raise
+                break  # the library does not retry an answer that ends early, and cannot go on
             if page is None and first is None:
                 break  # the bucket is empty, or the answer is a web page
             if page is None:
@@ -191,6 +238,7 @@ class CloudStore:
                 if meta["path"] == first:
                     why = "the store returns the same page repeatedly"
                     raise StorageError(self._translator.named("list", folder), why, hint=_BROKEN_LIST)
+                ordered = ordered and not after < meta["path"] < last
                 first, last = first or meta["path"], max(last, meta["path"])
                 if meta["path"] > after:  # some stores ignore the offset
                     yield _stored(meta)
@@ -198,13 +246,19 @@ class CloudStore:
         rest = list_pages(partial(self._list_page, folder), self._translator.named("list", folder))
         yield from (stored for stored in rest if stored.key > last)
 
+    def list_tiers(self, prefix: str) -> Iterator[Stored]:
+        """List by requests of our own: the library leaves the tiers out."""
+        folder = check_prefix(prefix)
+        return self.list(prefix) if self._tiers is None else self._tiers.list(f"{folder}/" if folder else "")
+
+    def exempt(self, key: str, until: datetime | None) -> bool:
+        """By a tag or a hold."""
+        return self._exempt(self._check(key), until)
+
     def delete(self, key: str) -> None:
         """One request. Only some stores report a missing object."""
-        try:
-            with self._translator.doing("delete", self._check(key)):
-                obstore.delete(self._client, key)
-        except ObjectNotFoundError:
-            return
+        with suppress(ObjectNotFoundError):
+            self._small.ask("delete", self._check(key), lambda: obstore.delete(self._client, key))
 
     def delete_if_unchanged(self, stored: Stored) -> None:
         """One request that the store refuses if the object was replaced.
@@ -242,13 +296,12 @@ class CloudStore:
         return self._describe()
 
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:
-        reading = ObjectReading(key, etag)
+        reading, doing = ObjectReading(key, etag), self._translator.named("read", key)
         tries = 0
         while not reading.done:
             before = reading.offset
             try:
-                with self._translator.doing("read", key):
-                    chunks = reading.open(self._client, f"read {self._location}/{key}")
+                chunks = self._small.ask("read", key, partial(reading.open, self._client, doing))
                 while True:
                     with self._translator.doing("read", key):
                         chunk = next(chunks, None)
@@ -256,12 +309,16 @@ class CloudStore:
                         break
                     reading.offset += len(chunk)
                     yield chunk
-                reading.check_end(f"read {self._location}/{key}")
+                reading.check_end(doing)
+            except ObjectArchivedError as error:
+                if self._tiers is None:
+                    raise
+                raise with_thaw_command(self._tiers, key, error) from error
             except StorageError as error:
                 tries = 1 if reading.offset > before else tries + 1
                 if not (error.transient and reading.etag) or tries >= READ_TRIES:
                     raise
-                time.sleep(READ_WAIT * 2 ** (tries - 1))
+                time.sleep(self._target.first_retry_pause * 2**tries)
 
 
 def _stored(meta: ObjectMeta) -> Stored:

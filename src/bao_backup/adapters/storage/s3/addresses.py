@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from ipaddress import ip_address
 from typing import NamedTuple
 from urllib.parse import urlsplit, urlunsplit
 
 from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
+from bao_backup.adapters.storage.s3.endpoints import amazon_url, is_amazon
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 
@@ -21,8 +21,6 @@ OF_CONTAINERS = ("169.254.170.2", "169.254.170.23", "fd00:ec2::23")
 #: The service with the keys of an instance on EC2 (Amazon EC2 User Guide, "Instance metadata").
 INSTANCE_SERVICE = "http://169.254.169.254"
 INSTANCE_SERVICE_IPV6 = "http://[fd00:ec2::254]"
-
-_REGION = re.compile(r"[A-Za-z0-9-]{1,64}")
 
 
 class TokenService(NamedTuple):
@@ -68,18 +66,7 @@ def token_service(target: Target, region: str, environment: Mapping[str, str]) -
                 f" {STS_ENDPOINT}",
             )
         return TokenService(f"{url.rstrip('/')}/", name == ENDPOINT)
-    return TokenService(f"https://sts.{region}.{amazon_domain(region)}/", False)
-
-
-def amazon_domain(region: str) -> str:
-    """The domain of Amazon's services in a region. The regions in China have their own.
-
-    Raises ConfigurationError if the region is not a name: it becomes a part of a host name.
-    """
-    if not _REGION.fullmatch(region):
-        doing = "read the region of the bucket"
-        raise ConfigurationError(doing, "it is not the name of a region", hint='write it as "eu-central-1"')
-    return "amazonaws.com.cn" if region.startswith("cn-") else "amazonaws.com"
+    return TokenService(f"{amazon_url('sts', region, environment)}/", False)
 
 
 def container_service(environment: Mapping[str, str]) -> str:
@@ -130,8 +117,7 @@ def instance_service(environment: Mapping[str, str]) -> str:
 
 
 def _is_amazon(endpoint: str) -> bool:
-    host = split_endpoint(endpoint).hostname or "" if endpoint else ""
-    return host.endswith((".amazonaws.com", ".amazonaws.com.cn"))
+    return bool(endpoint) and is_amazon(split_endpoint(endpoint).hostname or "")
 
 
 def _is_address(host: str) -> bool:

@@ -2,7 +2,8 @@
 
 Sources: Amazon S3 API Reference, "Error responses" (XMinio..., kms:... are MinIO's own); Amazon S3 User
 Guide, "Required permissions for Amazon S3 API operations"; AWS STS API Reference, "AssumeRoleWithWebIdentity"
-(MinIO's codes are among them); Amazon EKS Auth API Reference, "AssumeRoleForPodIdentity".
+(MinIO's codes are among them); Amazon EKS Auth API Reference, "AssumeRoleForPodIdentity"; Cloudflare R2
+documentation, "Error codes". Backblaze B2 has no code for a lock: it answers AccessDenied.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ _CODES: tuple[CodeRow, ...] = (
     CodeRow(403, "AccessDenied", _ACCESS_KEY, "No such key"),
     CodeRow(403, "AccessDenied", _SECRET_KEY, "Invalid signature"),
     *rows(400, m.LOCKED, "ObjectLocked"),
+    *rows(403, m.LOCKED, "ObjectLockedByBucketPolicy"),
     *rows(403, m.DENIED, "AccessDenied", "AccessForbidden"),
     *rows(403, m.ACCOUNT, "AccountProblem", "AllAccessDisabled", "NotSignedUp"),
     row(
@@ -73,12 +75,15 @@ _CODES: tuple[CodeRow, ...] = (
     *rows(416, m.CHANGED, "InvalidRange"),
     *rows(500, m.UNAVAILABLE, "InternalError"),
     *rows(409, m.UNAVAILABLE, "OperationAborted", "ConditionalRequestConflict"),
-    *rows(400, m.UNAVAILABLE, "RequestTimeout"),
+    *rows(400, m.UNAVAILABLE, "RequestTimeout", "RequestTimeoutException", "PriorRequestNotComplete"),
+    *rows(400, m.UNAVAILABLE, "IncompleteBody", "ClientDisconnect"),
     *rows(503, m.UNAVAILABLE, "ServiceUnavailable", "XMinioServerNotInitialized", "XMinioBackendDown"),
     *rows(400, m.GARBLED, "BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch"),
+    *rows(400, m.GARBLED, "XAmzContentChecksumMismatch"),  # MinIO
     *rows(503, m.THROTTLED, "SlowDown", "SlowDownRead", "SlowDownWrite", "RequestLimitExceeded"),
-    *rows(400, m.THROTTLED, "Throttling", "ThrottlingException"),
-    *rows(429, m.THROTTLED, "TooManyRequests"),
+    *rows(400, m.THROTTLED, "Throttling", "ThrottlingException", "ThrottledException", "RequestThrottled"),
+    *rows(400, m.THROTTLED, "RequestThrottledException", "BandwidthLimitExceeded", "KMS.ThrottlingException"),
+    *rows(429, m.THROTTLED, "TooManyRequests", "TooManyRequestsException"),
     *rows(403, m.QUOTA, "QuotaExceeded"),
     *rows(400, m.QUOTA, "XMinioAdminBucketQuotaExceeded"),
     *rows(507, m.FULL, "XMinioStorageFull"),

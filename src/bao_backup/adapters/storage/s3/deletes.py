@@ -17,6 +17,7 @@ from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.delete_many import delete_each
 from bao_backup.adapters.storage.s3.codes import STORE
+from bao_backup.adapters.storage.s3.locks import Locks, expects_locks
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
@@ -40,8 +41,11 @@ class Deletes:
     def delete(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
         """Delete the objects, by `one` where bulk deletes fail. Return those that may remain, and why."""
         failed: dict[str, StorageError] = {}
-        for start in range(0, len(keys), MOST):
-            failed |= self._delete_page(keys[start : start + MOST], one)
+        if expects_locks(self._target):
+            failed = delete_each(Locks(self._requests, self._target).check_free, keys)
+        free = [key for key in keys if key not in failed]
+        for start in range(0, len(free), MOST):
+            failed |= self._delete_page(free[start : start + MOST], one)
         return failed
 
     def _delete_page(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
@@ -53,7 +57,11 @@ class Deletes:
             if type(error) is not StorageError and not isinstance(error, _NOT_TAKEN):
                 return dict.fromkeys(keys, error)
             return delete_each(one, keys)
-        return self._refused(answer, keys)
+        if answer.tag == "Error":  # Amazon may fail after it has sent the status 200
+            return delete_each(one, keys)
+        failed = self._refused(answer, keys)
+        again = {key for key, error in failed.items() if error.transient and self._target.max_retries}
+        return {key: failed[key] for key in failed if key not in again} | delete_each(one, sorted(again))
 
     def _ask(self, keys: Sequence[str]) -> ET.Element:
         objects = "".join(f"<Object><Key>{escape(key)}</Key></Object>" for key in keys)
@@ -80,7 +88,7 @@ class Deletes:
                 f"<Code>{fields.get('Code', '')}</Code>{fields.get('Message', '')}",
             )
             row = find_row(STORE.codes, fields.get("Code", ""), text)
-            failed[key] = self._translator.answered(row.status if row else 400, text, "delete", key)
+            failed[key] = self._translator.answered(row.status if row else 0, text, "delete", key)
         if not failed.keys() <= set(keys):
             error = StorageError(self._translator.named("delete from"), "the answer is about other objects")
             return dict.fromkeys(keys, error)

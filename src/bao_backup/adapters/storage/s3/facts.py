@@ -14,7 +14,8 @@ from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.s3.requests import S3Requests
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError
-from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, ExpiryRule, SparedPins, StoreFacts, UnknownFact
+from bao_backup.core.storage.providers.s3 import S3
 
 #: The codes for a bucket without such a configuration.
 _NOTHING = (
@@ -27,8 +28,8 @@ _UNKNOWN = (405, 501)
 #: Further status codes of such stores, if the error code is unknown.
 _NO_ANSWER = {400: StorageError, 404: StorageRegionError}
 _VERB = "look at"
-_EXPIRED = "Expiration/Days"
-_ABANDONED = "AbortIncompleteMultipartUpload/DaysAfterInitiation"
+_AGED = ("Expiration", "Transition")
+_ABANDONED = "AbortIncompleteMultipartUpload"
 
 
 class BucketFacts:
@@ -47,7 +48,7 @@ class BucketFacts:
             versioning=versioning if isinstance(versioning, UnknownFact) else _enabled(versioning, "Status"),
             lock=lock if isinstance(lock, UnknownFact) else _enabled(lock, "ObjectLockEnabled"),
             lock_default="" if isinstance(lock, UnknownFact) else _default_lock(lock),
-            lifecycle=lifecycle if isinstance(lifecycle, UnknownFact) else _rules(lifecycle, _EXPIRED),
+            lifecycle=lifecycle if isinstance(lifecycle, UnknownFact) else _rules(lifecycle, *_AGED),
             abandoned=lifecycle if isinstance(lifecycle, UnknownFact) else _rules(lifecycle, _ABANDONED),
             encryption=encryption if isinstance(encryption, UnknownFact) else _encryption(encryption),
         )
@@ -93,23 +94,31 @@ def _default_lock(found: ET.Element) -> str:
     return f"{rule.findtext('Mode', '')} for {length}".strip()
 
 
-def _rules(found: ET.Element, path: str) -> tuple[ExpiryRule, ...]:
-    """The enabled rules with a number of days at `path`."""
+def _rules(found: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
+    """These actions of the enabled rules. Transitions count only into an archive class."""
     rules: list[ExpiryRule] = []
     for rule in found.iter("Rule"):
-        days = rule.findtext(path) or ""
-        if rule.findtext("Status") != "Enabled" or not days.isdecimal():
+        if rule.findtext("Status") != "Enabled":
             continue
         prefixes = (rule.findtext(each) for each in ("Filter/And/Prefix", "Filter/Prefix", "Prefix"))
-        conditions = {part.tag for part in rule.findall("Filter/*")} - {"Prefix"}
-        rules.append(
-            ExpiryRule(
-                id=rule.findtext("ID") or "",
-                prefix=next((text for text in prefixes if text), ""),
-                days=int(days),
-                conditional=bool(conditions),
-            )
-        )
+        prefix = next((text for text in prefixes if text), "")
+        conditions = {part.tag for part in rule.iterfind("Filter//*")} - {"And", "Prefix"}
+        tags = {(tag.findtext("Key"), tag.findtext("Value")) for tag in rule.iter("Tag")}
+        for action in (each for each in rule if each.tag in actions):
+            days = action.findtext("Days") or action.findtext("DaysAfterInitiation") or ""
+            date, archive = action.findtext("Date", "")[:10], action.findtext("StorageClass", "")
+            if (days.isdecimal() or date) and (not archive or archive in S3.archive_classes):
+                rules.append(
+                    ExpiryRule(
+                        id=rule.findtext("ID") or "",
+                        prefix=prefix,
+                        days=int(days) if days.isdecimal() else 0,
+                        conditional=bool(conditions),
+                        date=date,
+                        archive=archive,
+                        spares=SparedPins.ALL if (EXPIRY_TAG, EXPIRES) in tags else SparedPins.NONE,
+                    )
+                )
     return tuple(rules)
 
 

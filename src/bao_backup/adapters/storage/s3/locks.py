@@ -1,28 +1,37 @@
 """Locks the objects of an S3 bucket, with separate requests after the uploads.
 
 The library cannot send a lock with a multipart upload. So a new object has no lock for a moment. The receipt,
-which makes the backup count, is written afterwards. Source: Amazon S3 API Reference, "PutObjectRetention" and
-"GetObjectRetention".
+which makes the backup count, is written afterwards. Source: Amazon S3 API Reference, "PutObjectRetention",
+"GetObjectRetention" and "GetObjectLegalHold".
 """
 
 from __future__ import annotations
 
 import base64
 import hashlib
-from datetime import datetime
+import re
+from datetime import UTC, datetime
+from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.store import Lock
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.storage import ObjectLockedError, StorageDeniedError, StorageError
 from bao_backup.core.storage.objects import Stored
 
 _HINT = (
     "objectLock needs a bucket that was made with object lock, and the right s3:PutObjectRetention; "
     "without objectLock the bucket's own default retention counts"
 )
+_NEEDS = "; retention needs the right s3:GetObjectRetention"
+#: The answers about an object without a lock, a missing object, and a bucket without locks.
+_NO_LOCK = re.compile(
+    r"NoSuchObjectLockConfiguration|ObjectLockConfigurationNotFound|NoSuchKey|missing Object ?Lock"
+)
+#: The key has a delete marker, or the store has no such locks.
+_UNSUPPORTED = (405, 501)
 
 
 def expects_locks(target: Target) -> bool:
@@ -80,21 +89,60 @@ class Locks:
         return until
 
     def find(self, stored: Stored, _until: datetime) -> datetime | None:
-        """The end of the lock by the bucket's default. None if there is none, or if it may not be read."""
+        """The end of the lock by the bucket's default. None if there is none, or if it cannot be read."""
         query = {"retention": ""} | ({"versionId": stored.version} if stored.version else {})
         return self._locked_until(stored.key, query)
 
-    def _locked_until(self, key: str, query: dict[str, str]) -> datetime | None:
-        """The end of the object's lock. None if there is none, or if it may not be read."""
+    def check_free(self, key: str) -> None:
+        """Raise StorageError unless the object is known to have no lock and no legal hold.
+
+        S3 accepts the deletion of a locked object, and hides the object behind a delete marker.
+        """
+        doing = self._requests.named("delete", key)
         try:
-            found = call_with_retries(
-                lambda: self._requests.ask(
-                    "lock", "GET", key, query, timeout=self._target.request_timeout_seconds
-                ),
-                self._target,
-            )
-            text, mode = found.findtext("RetainUntilDate", ""), found.findtext("Mode", "")
-            weaker = self._mode == "COMPLIANCE" and mode != "COMPLIANCE"
-            return None if weaker else bounded_time(datetime.fromisoformat(text))
+            until = _end_of(self._read(key, {"retention": ""}))
+        except ValueError as error:
+            raise StorageError(doing, "its lock is unknown, so it is kept: the end is no date") from error
+        except StorageError as error:
+            denied = isinstance(error, StorageDeniedError)
+            if not (denied and self._target.object_lock):  # the receipt has the end of the target's own lock
+                why = f"its lock is unknown, so it is kept: {error.why}{_NEEDS if denied else ''}"
+                hint = "bao-backup policy store prints all permissions" if denied else error.hint
+                raise type(error)(doing, why, hint=hint, details=error.details) from error
+            until = None
+        if until is not None and until > datetime.now(UTC):
+            raise ObjectLockedError(doing, f"it is locked until {until:%Y-%m-%d %H:%M:%S} UTC")
+        # No run sets a legal hold, so retention must work without the right to read one.
+        try:
+            hold = self._read(key, {"legal-hold": ""})
+        except StorageDeniedError:
+            return
+        if hold.findtext("Status") == "ON":
+            raise ObjectLockedError(doing, "it is under a legal hold")
+
+    def _locked_until(self, key: str, query: dict[str, str]) -> datetime | None:
+        """The end of the object's lock. None if there is none, or if it cannot be read."""
+        try:
+            found = self._read(key, query)
+            weaker = self._mode == "COMPLIANCE" and found.findtext("Mode") != "COMPLIANCE"
+            return None if weaker else _end_of(found)
         except (StorageError, ValueError):
             return None
+
+    def _read(self, key: str, query: dict[str, str]) -> ET.Element:
+        """The object's retention or legal hold. An empty element if it has none. Raises StorageError."""
+
+        def attempt() -> ET.Element:
+            timeout = self._target.request_timeout_seconds
+            answer = self._requests.send("look at", "GET", key, query, timeout=timeout)
+            if answer.status in _UNSUPPORTED or (answer.status >= 300 and _NO_LOCK.search(answer.text)):
+                return ET.Element("Nothing")
+            return self._requests.parsed(answer, "look at", key)
+
+        return call_with_retries(attempt, self._target)
+
+
+def _end_of(retention: ET.Element) -> datetime | None:
+    """The end of a lock, or None. Raises ValueError."""
+    text = retention.findtext("RetainUntilDate")
+    return bounded_time(datetime.fromisoformat(text)) if text else None

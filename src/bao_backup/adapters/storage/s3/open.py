@@ -7,7 +7,7 @@ import ssl
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from msgspec.structs import replace
 from obstore.store import S3Store
@@ -25,10 +25,11 @@ from bao_backup.adapters.storage.http.connection import (
     trusting,
 )
 from bao_backup.adapters.storage.http.retry import call_with_retries
-from bao_backup.adapters.storage.object_store.pages import ListingPage, page_query, read_page
+from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE, ListingPage, page_query, read_page
 from bao_backup.adapters.storage.object_store.store import CloudStore, DeleteMany, ObjectStoreHandle
-from bao_backup.adapters.storage.s3.addresses import STS_ENDPOINT, amazon_domain, bucket_url
+from bao_backup.adapters.storage.s3.addresses import STS_ENDPOINT, bucket_url
 from bao_backup.adapters.storage.s3.codes import STORE
+from bao_backup.adapters.storage.s3.endpoints import amazon_url
 from bao_backup.adapters.storage.s3.identity import (
     Identity,
     IssuedKeys,
@@ -38,20 +39,24 @@ from bao_backup.adapters.storage.s3.identity import (
     is_store,
 )
 from bao_backup.adapters.storage.s3.locks import Locks, expects_locks
+from bao_backup.adapters.storage.s3.part_checksums import cheaper_client
+from bao_backup.adapters.storage.s3.region import EitherRegion, named_region
 from bao_backup.adapters.storage.s3.requests import Bucket, S3Requests
+from bao_backup.adapters.storage.s3.tiers import S3Tiers
 from bao_backup.adapters.storage.s3.unfinished_uploads import UnfinishedUploads
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.storage import StorageError, StorageLoginError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
+from bao_backup.ports import Store
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore.store import S3Config, S3Credential
-
-DEFAULT_REGION = "us-east-1"
 
 
 class S3CredentialProvider(CredentialCache[IssuedKeys]):
@@ -72,7 +77,7 @@ class S3CredentialProvider(CredentialCache[IssuedKeys]):
         return self.current().keys
 
 
-def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> CloudStore:
+def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> Store:
     """Open a bucket; nothing is sent yet. `credentials` are from `core.storage.find_credentials`.
 
     `again` reads them again.
@@ -85,7 +90,24 @@ def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None 
     location = f"s3://{target.bucket}"
     target = replace(target, endpoint=target.endpoint or _endpoint(os.environ))
     _check(target, f"open {location}")
-    region = _region(target, credentials, location)
+    region = target.region or credentials.get("region", "")
+    of_profile = "" if region else _region_of_profile(target, credentials, location)
+    # A profile that nobody has named may be meant for other buckets, as AWS_REGION may.
+    region = region or (os.environ.get("AWS_PROFILE") and of_profile) or DEFAULT_REGION
+    named = named_region(credentials, os.environ) if of_profile in {"", DEFAULT_REGION} else of_profile
+    store = _open_in(region, target, credentials, again)
+    if region != DEFAULT_REGION or named in {"", DEFAULT_REGION}:
+        return store
+    try:
+        return cast("Store", EitherRegion(_open_in(named, target, credentials, again), store))
+    except ConfigurationError:
+        return store  # a variable that is meant for another program names no region
+
+
+def _open_in(region: str, target: Target, credentials: Mapping[str, str], again: Again | None) -> CloudStore:
+    location = f"s3://{target.bucket}"
+    endpoint = target.endpoint or amazon_url("s3", region, os.environ)
+    url, in_host = bucket_url(endpoint, target.bucket, path_style=target.use_path_style)
 
     def choose(given: Mapping[str, str]) -> Identity:
         return choose_identity(target, given, region, os.environ, f"open {location}")
@@ -94,49 +116,60 @@ def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None 
     authorities = authorities_of(credentials, os.environ)
     translator = Translator(location, STORE)
     keys = S3CredentialProvider(_fetching(fresh, target, authorities, translator), translator)
-    with translator.doing("open"):
-        store = S3Store(
-            target.bucket,
-            config=_config(target, region),
-            client_options=client_options(
-                target, target.endpoint or f"https://{amazon_domain(region)}", authorities
-            ),
-            retry_config=retry_options(target),
-            # With an explicit provider, the library ignores variables such as AWS_SESSION_TOKEN.
-            credential_provider=keys,
-        )
+
+    def connect(config: S3Config) -> S3Store:
+        with translator.doing("open"):
+            return S3Store(
+                target.bucket,
+                config=config,
+                client_options=client_options(target, url, authorities),
+                retry_config=retry_options(target),
+                # With an explicit provider, the library ignores variables such as AWS_SESSION_TOKEN.
+                credential_provider=keys,
+            )
+
+    config = _config(target, region, url, in_host=in_host)
+    verified = url.startswith("https:") and not target.insecure_skip_verify
     # Reading all CAs of the system takes 20 ms, so it is done only when there is a request.
     bucket = Bucket(
-        _place(target, region),
+        url if in_host else f"{url}/{target.bucket}",
         region,
         lambda: trusting(authorities, unverified=target.insecure_skip_verify),
         target.proxy,
         target.connect_timeout_seconds,
     )
     requests = S3Requests(bucket, keys.keys, translator)
+    tiers = S3Tiers(requests, target, region)
     sse = target.s3.sse if target.s3 else None
     place = ObjectStoreHandle(
-        store,
+        connect(config),
         location,
         translator,
-        UnfinishedUploads(requests).sweep,
+        UnfinishedUploads(requests, target).sweep,
         partial(_delete_exactly, requests, target),
         partial(_list_page, requests, target),
+        short_page=partial(_short_page, requests, target),
         lock=Locks(requests, target).after_upload,
         confirm=partial(_confirm_encryption, requests, target, str(sse)) if sse else None,
         delete_many=_deleting(requests, target, translator),
         describe=_describing(requests, target, translator),
+        tiers=tiers,
+        exempt=tiers.exempt,
+        upload_client=partial(cheaper_client, requests, config, connect) if verified else None,
     )
     return CloudStore(place, target)
 
 
 def _delete_exactly(requests: S3Requests, target: Target, stored: Stored) -> None:
     """Source: Amazon S3 User Guide, "How to perform conditional deletes"."""
-    headers = {"if-match": stored.etag} if stored.etag else {}
-    timeout = target.request_timeout_seconds
-    call_with_retries(
-        lambda: requests.ask("delete", "DELETE", stored.key, {}, timeout=timeout, headers=headers), target
-    )
+    send = partial(requests.send, "delete", "DELETE", stored.key, {}, timeout=target.request_timeout_seconds)
+
+    def attempt() -> None:
+        answer = send(headers={"if-match": stored.etag} if stored.etag else {})
+        # Some stores do not support the condition. The caller has just looked at the object.
+        requests.parsed(send() if answer.status == 501 else answer, "delete", stored.key)
+
+    call_with_retries(attempt, target)
 
 
 def _list_page(requests: S3Requests, target: Target, folder: str, token: str) -> ListingPage:
@@ -145,6 +178,12 @@ def _list_page(requests: S3Requests, target: Target, folder: str, token: str) ->
     return read_page(
         call_with_retries(lambda: requests.ask("list", "GET", "", query, timeout=timeout), target)
     )
+
+
+def _short_page(requests: S3Requests, target: Target, folder: str, after: str) -> ListingPage:
+    """The first objects after a key, without retries. Raises ValueError or StorageError."""
+    query = page_query(folder, "") | {"start-after": after, "max-keys": str(SHORT_PAGE)}
+    return read_page(requests.ask("list", "GET", "", query, timeout=target.request_timeout_seconds))
 
 
 def _deleting(requests: S3Requests, target: Target, translator: Translator) -> DeleteMany:
@@ -197,13 +236,6 @@ def _fetching(
     return lambda: fetch(identity, asking)
 
 
-def _place(target: Target, region: str) -> str:
-    """The bucket's URL, without a final slash."""
-    endpoint = target.endpoint or f"https://s3.{region}.{amazon_domain(region)}"
-    url, in_host = bucket_url(endpoint, target.bucket, path_style=target.use_path_style)
-    return url if in_host else f"{url}/{target.bucket}"
-
-
 def _check(target: Target, doing: str) -> None:
     if not target.bucket:
         raise ConfigurationError(doing, "spec.backup.target.bucket is empty")
@@ -214,19 +246,17 @@ def _check(target: Target, doing: str) -> None:
         raise ConfigurationError(doing, "the token service's URL must be https")
 
 
-def _config(target: Target, region: str) -> S3Config:
+def _config(target: Target, region: str, url: str, *, in_host: bool) -> S3Config:
     config: S3Config = {
         "region": region,
         # Some compatible stores cannot delete several objects at once, and only single deletes report the
         # reason.
         "disable_bulk_delete": True,
         "metadata_endpoint": DEAD_URL,
-        "virtual_hosted_style_request": not target.use_path_style and "." not in target.bucket,
+        "unsigned_payload": False,  # whatever AWS_UNSIGNED_PAYLOAD says
+        "endpoint": url,
+        "virtual_hosted_style_request": in_host,
     }
-    if target.endpoint:
-        config["endpoint"], config["virtual_hosted_style_request"] = bucket_url(
-            target.endpoint, target.bucket, path_style=target.use_path_style
-        )
     options = target.s3 or S3Options()
     if options.sse:
         config["server_side_encryption"] = options.sse
@@ -246,13 +276,20 @@ def _endpoint(environment: Mapping[str, str]) -> str:
     return next((url for name in names if (url := environment.get(name, "").strip())), "")
 
 
-def _region(target: Target, credentials: Mapping[str, str], location: str) -> str:
-    given = target.region or credentials.get("region")
-    if given or not has_profile(os.environ):
-        return given or DEFAULT_REGION
+def _region_of_profile(target: Target, credentials: Mapping[str, str], location: str) -> str:
+    # Keys for another store than Amazon's have nothing to do with a profile that nobody has named.
+    keys = "accessKeyId" in credentials or "AWS_ACCESS_KEY_ID" in os.environ
+    foreign = keys and target.endpoint and not os.environ.get("AWS_PROFILE")
+    if foreign or not has_profile(os.environ):
+        return ""
     from bao_backup.adapters.storage.s3.profile import region_of_profile  # noqa: PLC0415 - a person's
 
-    return region_of_profile(f"open {location}") or DEFAULT_REGION
+    try:
+        return region_of_profile(f"open {location}")
+    except StorageLoginError:
+        if os.environ.get("AWS_PROFILE"):
+            raise
+        return ""  # if the login is that of the profile, it reports this
 
 
 def authorities_of(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
@@ -265,7 +302,7 @@ def authorities_of(credentials: Mapping[str, str], environment: Mapping[str, str
     try:
         if _is_system_file(file):
             return found
-        bundle = checked_authorities(Path(file).read_text(encoding="utf-8", errors="replace") or " ", doing)
+        bundle = checked_authorities(decode_text(Path(file).read_bytes(), "replace") or " ", doing)
     except OSError as error:
         raise ConfigurationError(doing, (error.strerror or "unreadable").lower()) from error
     return "\n".join(part for part in (found, bundle) if part)

@@ -1,16 +1,10 @@
-"""Sends our own requests to an S3 bucket, without the library, signed with AWS Signature Version 4.
-
-Source: AWS Identity and Access Management User Guide, "Create a signed AWS API request".
-"""
+"""Sends our own requests to an S3 bucket, for what the storage library cannot do."""
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 import ssl
 import urllib.request
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
@@ -19,6 +13,7 @@ from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.request import HttpAnswer, ask
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.adapters.storage.s3.identity import Keys
+from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.core.errors.storage import StorageError
 
 #: The XML namespace of requests. Answers are read without it.
@@ -104,18 +99,9 @@ class S3Requests:
         parts = urlsplit(self._bucket.url)
         path = parts.path + (f"/{_escape(key, '/')}" if key else "/")
         arguments = "&".join(f"{_escape(name)}={_escape(query[name])}" for name in sorted(query))
-        signed = sign(
-            self._keys(),
-            SignableRequest(method, parts.netloc, path, arguments, body, headers or {}),
-            self._bucket.region,
-            datetime.now(UTC),
-        )
-        request = urllib.request.Request(  # noqa: S310 - the scheme was checked: http or https
-            f"{parts.scheme}://{parts.netloc}{path}?{arguments}",
-            data=body or None,
-            method=method,
-            headers=signed,
-        )
+        url = f"{parts.scheme}://{parts.netloc}{path}?{arguments}"
+        signed = sign(self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region)
+        request = urllib.request.Request(url, body or None, signed, method=method)  # noqa: S310 - http or https
         doing = self._translator.named(verb, key)
         return ask(
             request,
@@ -125,43 +111,6 @@ class S3Requests:
             proxy=self._bucket.proxy,
             connect_timeout=self._bucket.connect_timeout,
         )
-
-
-class SignableRequest(NamedTuple):
-    """A request to sign. `path` and `query` are escaped, `query` is sorted, headers are in lower case."""
-
-    method: str
-    host: str
-    path: str
-    query: str
-    body: bytes
-    headers: Mapping[str, str]
-
-
-def sign(
-    keys: Keys, request: SignableRequest, region: str, moment: datetime, *, service: str = "s3"
-) -> dict[str, str]:
-    """The headers of the signed request. Only S3 requires the body's digest."""
-    time = moment.strftime("%Y%m%dT%H%M%SZ")
-    digest = hashlib.sha256(request.body).hexdigest()
-    given = {"host": request.host, "x-amz-date": time, **request.headers}
-    if service == "s3":
-        given["x-amz-content-sha256"] = digest
-    if keys.token:
-        given["x-amz-security-token"] = keys.token
-    headers = {name: given[name] for name in sorted(given)}
-    names = ";".join(headers)
-    lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-    canonical = f"{request.method}\n{request.path}\n{request.query}\n{lines}\n{names}\n{digest}"
-    scope = f"{time[:8]}/{region}/{service}/aws4_request"
-    hashed = hashlib.sha256(canonical.encode()).hexdigest()
-    key = f"AWS4{keys.secret}".encode()
-    for part in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{time}\n{scope}\n{hashed}"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    headers["authorization"] = (
-        f"AWS4-HMAC-SHA256 Credential={keys.key}/{scope}, SignedHeaders={names}, Signature={key.hex()}"
-    )
-    return headers
 
 
 def _escape(text: str, safe: str = "") -> str:

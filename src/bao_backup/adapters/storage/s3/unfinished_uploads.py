@@ -12,13 +12,17 @@ from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 from xml.etree import ElementTree as ET
 
+from msgspec.structs import replace
+
+from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.s3.requests import S3Requests
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.catalog.names import backup_key_of_receipt, parse_key
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError
 
-#: Timeouts in seconds. They are short, so that a sweep does not delay a backup for long.
-TIMEOUT = 10.0
+#: Seconds for a request, and for its retries. They are few, so that a sweep does not delay a backup for long.
+TIMEOUT = 10
 #: Seconds between two checks of an upload that seems abandoned.
 SECOND_LOOK = 1.0
 #: An upload begins after its backup's slot. If it is earlier by more than this, the store's times are wrong.
@@ -44,7 +48,10 @@ _Parts = tuple[tuple[str, ...], ...]
 class UnfinishedUploads:
     """The unfinished uploads of one bucket."""
 
-    def __init__(self, requests: S3Requests, wait: Callable[[float], None] = time.sleep) -> None:
+    def __init__(
+        self, requests: S3Requests, target: Target, wait: Callable[[float], None] = time.sleep
+    ) -> None:
+        self._target = replace(target, retry_timeout_seconds=min(target.retry_timeout_seconds, TIMEOUT))
         self._requests = requests
         self._wait = wait
 
@@ -122,10 +129,14 @@ class UnfinishedUploads:
 
         Some stores also give this answer for a bucket without uploads.
         """
-        answer = self._requests.send("sweep", method, key, query, timeout=TIMEOUT)
-        if answer.status == 404 and (key or "<Code>NoSuchUpload</Code>" in answer.text):
-            return None
-        return self._requests.parsed(answer, "sweep", key)
+
+        def attempt() -> ET.Element | None:
+            answer = self._requests.send("sweep", method, key, query, timeout=TIMEOUT)
+            if answer.status == 404 and (key or "<Code>NoSuchUpload</Code>" in answer.text):
+                return None
+            return self._requests.parsed(answer, "sweep", key)
+
+        return call_with_retries(attempt, self._target)
 
 
 def _may_be_dead(upload: _Upload, prefix: str, limit: datetime) -> bool:

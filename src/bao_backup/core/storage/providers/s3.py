@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from bao_backup.core.storage.providers.facts import ProviderFacts, StoreTraits
 
+#: The region of a target that names none. The CRD writes it into documents.
+DEFAULT_REGION = "us-east-1"
+
 S3 = ProviderFacts(
     scheme="s3",
     url="s3://BUCKET/PREFIX",

@@ -1,0 +1,41 @@
+"""Exempts an object from the bucket's lifecycle rules, by a temporary hold.
+
+Source: Cloud Storage documentation, "Object holds", and JSON API, "Objects: patch".
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from urllib.parse import quote
+
+import msgspec
+
+from bao_backup.adapters.storage.gcs.reader import BucketReader
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.errors.storage import StorageError
+
+#: The metadata that marks a hold as that of a pin. Somebody else's hold is never lifted.
+MARK = "bao_backup_hold"
+
+
+class _Held(msgspec.Struct, rename="camel"):
+    temporary_hold: bool = False
+    metadata: dict[str, str | None] = msgspec.field(default_factory=dict)
+
+
+def exempt(reader: BucketReader, key: str, until: datetime | None) -> bool:
+    """As `Store.exempt`. A hold has no end, so it would keep retention from a backup whose pin has ended."""
+    if until not in (None, FOREVER):
+        return False
+    path = f"storage/v1/b/{quote(reader.target.bucket, safe='')}/o/{quote(key, safe='')}"
+    try:
+        found = msgspec.json.decode(reader.get("look at", path).body, type=_Held)
+    except msgspec.MsgspecError as error:
+        raise StorageError(
+            reader.translator.named("look at", key), "the answer describes no object"
+        ) from error
+    if until is not None and not found.temporary_hold:
+        reader.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=True, metadata={MARK: "pin"})))
+    elif until is None and found.metadata.get(MARK):
+        reader.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=False, metadata={MARK: None})))
+    return True

@@ -1,0 +1,145 @@
+"""Finds the archived objects of an S3 bucket, and exempts objects from its lifecycle rules.
+
+Sources: Amazon S3 API Reference, "ListObjectsV2", "HeadObject", "RestoreObject" and "PutObjectTagging".
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from xml.etree import ElementTree as ET
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.object_store.pages import ListingPage, list_pages, page_query, read_page
+from bao_backup.adapters.storage.object_store.tiers import retag
+from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
+from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
+from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.providers.s3 import S3
+
+_TIERING = "INTELLIGENT_TIERING"
+#: Intelligent-Tiering archives no younger object.
+_TIERING_AFTER = timedelta(days=90)
+#: How long a thawed object stays readable.
+_THAWED_DAYS = 7
+#: The number of concurrent requests.
+_AT_ONCE = 8
+_FIRST_BYTE = {"range": "bytes=0-0"}
+
+
+class S3Tiers:
+    """The tiers of one bucket. A target without an endpoint is at Amazon."""
+
+    def __init__(self, requests: S3Requests, target: Target, region: str) -> None:
+        self._requests = requests
+        self._target = target
+        self._region = region
+
+    def list(self, beginning: str) -> Iterator[Stored]:
+        """One LIST, and a request for each backup whose state the listing leaves open."""
+        return list_pages(partial(self._page, beginning), self._requests.named("list", beginning.rstrip("/")))
+
+    def thaw_command(self, key: str) -> Sequence[str]:
+        """The command of the AWS CLI."""
+        headers = self._head(key)
+        if 'ongoing-request="true"' in headers.get("x-amz-restore", ""):
+            return ()
+        # Intelligent-Tiering refuses a number of days: it moves the object back for good.
+        request = "{}" if headers.get("x-amz-storage-class") == _TIERING else f"Days={_THAWED_DAYS}"
+        endpoint = ("--endpoint-url", self._target.endpoint) if self._target.endpoint else ()
+        return (
+            *("aws", "s3api", "restore-object", "--region", self._region, *endpoint),
+            *("--bucket", self._target.bucket, "--key", key, "--restore-request", request),
+        )
+
+    def exempt(self, key: str, until: datetime | None) -> bool:
+        """Change the tag that a rule may be limited to."""
+        tags = self._ask("look at", "GET", key, {"tagging": ""})
+        if not retag(tags, until):
+            return False
+        tags.set("xmlns", NAMESPACE)
+        body = ET.tostring(tags)
+        digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
+        headers = {"content-md5": digest, "content-type": "application/xml"}
+        self._ask("tag", "PUT", key, {"tagging": ""}, headers, body)
+        return True
+
+    def _page(self, beginning: str, token: str) -> ListingPage:
+        query = page_query("", token) | ({"prefix": beginning} if beginning else {})
+        headers = {} if self._target.endpoint else {"x-amz-optional-object-attributes": "RestoreStatus"}
+        answer = self._ask("list", "GET", "", query, headers)
+        page = read_page(answer)
+        objects = list(page.objects)
+        unclear = []
+        for index, entry in enumerate(answer.iter("Contents")):
+            stored, storage_class = objects[index], entry.findtext("StorageClass")
+            if storage_class in S3.archive_classes:
+                thawed = entry.findtext("RestoreStatus/IsRestoreInProgress") == "false"
+                objects[index] = replace(stored, archived=not thawed)
+                ask = bool(self._target.endpoint)  # other stores do not list what can be read
+            else:
+                ask = storage_class == _TIERING and datetime.now(UTC) - stored.modified >= _TIERING_AFTER
+            if ask and stored.key.endswith(SNAPSHOT_SUFFIX):
+                unclear.append(index)
+        if unclear:
+            from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415 - most runs start without it
+
+            with ThreadPoolExecutor(_AT_ONCE) as pool:
+                looked = pool.map(self._looked_at, [objects[index] for index in unclear])
+                for index, stored in zip(unclear, looked, strict=True):
+                    objects[index] = stored
+        return page._replace(objects=objects)
+
+    def _looked_at(self, stored: Stored) -> Stored:
+        if stored.archived:
+            return replace(stored, archived=not self._can_be_read(stored.key))
+        with suppress(ObjectNotFoundError, StorageDeniedError):  # the listing's answer stays
+            headers = self._head(stored.key)
+            thawed = 'ongoing-request="false"' in headers.get("x-amz-restore", "")
+            return replace(stored, archived="x-amz-archive-status" in headers and not thawed)
+        return stored
+
+    def _can_be_read(self, key: str) -> bool:
+        """Ask for one byte. No header tells it: some stores serve a class named GLACIER at once."""
+        timeout = self._target.request_timeout_seconds
+
+        def attempt() -> bool:
+            answer = self._requests.send("read", "GET", key, {}, timeout=timeout, headers=_FIRST_BYTE)
+            if answer.status == 429 or answer.status >= 500:
+                self._requests.parsed(answer, "read", key)  # raises
+            return answer.status < 300
+
+        return call_with_retries(attempt, self._target)
+
+    def _head(self, key: str) -> Mapping[str, str]:
+        def attempt() -> Mapping[str, str]:
+            answer = self._requests.send(
+                "look at", "HEAD", key, {}, timeout=self._target.request_timeout_seconds
+            )
+            self._requests.parsed(answer, "look at", key)
+            return answer.headers
+
+        return call_with_retries(attempt, self._target)
+
+    def _ask(
+        self,
+        verb: str,
+        method: str,
+        key: str,
+        query: Mapping[str, str],
+        headers: Mapping[str, str] | None = None,
+        body: bytes = b"",
+    ) -> ET.Element:
+        timeout = self._target.request_timeout_seconds
+        return call_with_retries(
+            lambda: self._requests.ask(verb, method, key, query, timeout=timeout, body=body, headers=headers),
+            self._target,
+        )

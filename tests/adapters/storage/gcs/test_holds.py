@@ -1,0 +1,62 @@
+"""A pin without an end holds an object on Google Cloud Storage. The fake server has no holds."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+from tests.adapters.storage.targets import target_with
+from tests.harness.http_server import HttpResponse, HttpServer, json_response
+from tests.harness.storage.gcs_identities import AccountKey
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.catalog.holds.exemption import delete_mark
+
+
+@pytest.mark.parametrize("held", [False, True], ids=["free", "held by somebody"])
+def test_a_hold(held):
+    """Only a pin without an end sets one, and `unpin` lifts only that."""
+    resource, key = {"temporaryHold": held}, AccountKey()
+
+    def answer(request):
+        assert request.target == "/storage/v1/b/bucket/o/a%2Fb.snap"
+        if request.method == "PATCH":
+            scope = key.claims(request.headers["authorization"].removeprefix("Bearer "))["scope"]
+            if not scope.endswith("/devstorage.full_control"):
+                return json_response(403, {"error": {"message": "Provided scope(s) are not authorized"}})
+            resource.update(json.loads(request.body))
+        return json_response(200, resource)
+
+    with HttpServer(answer) as service:
+        target = target_with(Provider.GCS, bucket="bucket", endpoint=service.url)
+        store = open_store(target, {"credentials.json": key.file})
+        for until, exempt, holds in (
+            (datetime(2099, 1, 1, tzinfo=UTC), False, held),
+            (FOREVER, True, True),
+            (None, True, held),
+        ):
+            assert (store.exempt("a/b.snap", until), resource["temporaryHold"]) == (exempt, holds)
+
+
+def test_a_mark_with_the_hold_of_a_pin_can_be_deleted():
+    """So `accept`, and a check that clears damage, work on a pinned backup."""
+    resource, deleted = {"temporaryHold": False}, []
+
+    def answer(request):
+        if request.method == "DELETE":
+            if resource["temporaryHold"]:
+                return HttpResponse(403, "<Error><Code>ObjectUnderActiveHold</Code></Error>")
+            deleted.append(request.path)
+            return HttpResponse(204)
+        resource.update(json.loads(request.body or "{}"))
+        return json_response(200, resource)
+
+    with HttpServer(answer) as service:
+        target = target_with(Provider.GCS, bucket="bucket", endpoint=service.url)
+        store = open_store(target, {"credentials.json": AccountKey().file})
+        store.exempt("mark", FOREVER)
+        delete_mark(store, "mark")
+    assert deleted == ["/bucket/mark"]

@@ -1,0 +1,43 @@
+"""How often and how long requests are retried, on a clock that only the test moves."""
+
+from __future__ import annotations
+
+import pytest
+
+from bao_backup.adapters.storage.http.connection import retry_options
+from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import StorageUnavailableError
+
+
+@pytest.mark.parametrize(
+    ("target", "seconds", "of_library", "calls", "retries"),
+    [
+        pytest.param(Target(), 60, 0, 2, 1, id="a timeout, with the defaults"),
+        pytest.param(Target(request_timeout_seconds=3600), 3600, 0, 2, 1, id="a long timeout"),
+        pytest.param(Target(), 0, 0, 6, 5, id="quick failures"),
+        pytest.param(Target(), 25, 0, 4, 3, id="slow failures"),
+        pytest.param(Target(), 0, 2, 2, 5, id="the library's retries count"),
+        pytest.param(Target(), 120, 1, 1, 1, id="the library's time counts"),
+    ],
+)
+def test_a_request_that_always_fails(target, seconds, of_library, calls, retries):
+    """Each call takes `seconds`, and the library retries `of_library` times in it."""
+    passed = []
+
+    def act():
+        passed.append(seconds)
+        error = StorageUnavailableError("ask", "not now")
+        error.retries = of_library
+        raise error
+
+    with pytest.raises(StorageUnavailableError) as raised:
+        call_with_retries(act, target, lambda _seconds: None, lambda: sum(passed))
+    assert (len(passed), raised.value.retries) == (calls, retries)
+
+
+@pytest.mark.parametrize(("timeout", "window", "seconds"), [(60, 60, 120), (3600, 60, 600), (5, 3600, 3600)])
+def test_the_time_of_the_library(timeout, window, seconds):
+    """It outlasts a timeout, but not a signature, unless the target itself asks for that."""
+    target = Target(request_timeout_seconds=timeout, retry_timeout_seconds=window)
+    assert retry_options(target)["retry_timeout"].total_seconds() == seconds

@@ -1,0 +1,159 @@
+"""Parts go with CRC-64 in place of a signed SHA-256 only where that is safe, and changed ones are refused."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+import pytest
+from tests.contracts.storage.operations import KEY, MIB, blocks
+from tests.contracts.storage.stores import s3_credentials
+from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
+from tests.harness.proxies.http_proxy import FaultyProxy
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.s3.identity import Keys
+from bao_backup.adapters.storage.s3.part_checksums import LARGE
+from bao_backup.adapters.storage.s3.signature import PAYLOAD, UNSIGNED, SignableRequest, sign
+from bao_backup.core.documents.provider_options import Checksum, S3Options
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import StorageUnavailableError
+
+pytestmark = pytest.mark.servers
+
+BUCKET = "part-checksums"
+BODY = b"".join(blocks(LARGE // MIB + 1))
+SIGNED, CHEAP = (False, False), (True, True)
+
+
+class Front(FaultyProxy):
+    """Ends TLS, and notes how the parts of the real upload are protected."""
+
+    def __init__(self, *arguments) -> None:
+        super().__init__(*arguments)
+        #: Whether a part's payload is unsigned, and whether it has a CRC-64.
+        self.parts = set()
+        #: Whether it changes a bit of each such part.
+        self.spoils = False
+
+    def refuse(self, call: Call, _path: str, headers: Mapping[str, str]) -> None:
+        given = {name.lower(): value for name, value in headers.items()}
+        if call is Call.PART and int(given["content-length"]) > MIB:
+            self.parts.add((given[PAYLOAD] == UNSIGNED, "x-amz-checksum-crc64nvme" in given))
+
+    def connect(self):
+        connection = super().connect()
+        send = connection.send
+        connection.send = lambda data: send(
+            bytes([data[0] ^ 1]) + data[1:] if self.spoils and len(data) > MIB else data
+        )
+        return connection
+
+
+@pytest.fixture
+def front(minio_tls, authority) -> Iterator[Front]:
+    """The way to an empty bucket. No test may leave an unfinished upload."""
+    minio_tls.root.make_bucket(BUCKET)
+    with Front(minio_tls.url, authority) as proxy:
+        yield proxy
+    left = minio_tls.root.uploads(BUCKET)
+    minio_tls.root.remove_bucket(BUCKET)
+    assert left == []
+
+
+@pytest.fixture
+def put(front, minio_tls):
+    """Uploads chunks through the proxy, with these options of the target."""
+
+    def put(chunks=(BODY[:MIB], BODY[MIB:]), **options):
+        patient = {"max_retries": 0, "connect_timeout_seconds": 120, "request_timeout_seconds": 300}
+        target = Target(bucket=BUCKET, endpoint=front.url, **(patient | options))
+        credentials = {**s3_credentials(minio_tls), "caCert": minio_tls.ca_file.read_text()}
+        return open_store(target, credentials).put(KEY, iter(chunks))
+
+    return put
+
+
+@pytest.mark.parametrize(
+    ("options", "parts"),
+    [
+        ({"part_size": 5 * MIB}, CHEAP),
+        ({"s3": S3Options(checksum=Checksum.CRC64NVME)}, CHEAP),
+        ({"s3": S3Options(checksum=Checksum.SHA256)}, SIGNED),
+        ({"insecure_skip_verify": True}, SIGNED),
+    ],
+)
+def test_options(front, put, minio_tls, options, parts):
+    """The object is whole either way."""
+    put(**options)
+    assert front.parts == {parts}
+    assert minio_tls.root.get(BUCKET, KEY) == BODY
+
+
+def test_a_small_object(front, put):
+    """It needs no probe."""
+    assert put([BODY[:LARGE]]).size == LARGE
+    assert (front.parts, front.count(Call.INITIATE), front.count(Call.HEAD)) == ({SIGNED}, 1, 0)
+
+
+def test_plain_http(minio, bucket, monkeypatch):
+    """Only the signature protects a part from changes on the way, so no variable switches it off."""
+    monkeypatch.setenv("AWS_UNSIGNED_PAYLOAD", "true")
+    with Front(minio.url) as front:
+        open_store(Target(bucket=bucket, endpoint=front.url), s3_credentials(minio)).put(KEY, iter([BODY]))
+    assert (front.parts, front.count(Call.HEAD)) == ({SIGNED}, 0)
+
+
+def test_a_changed_part(front, put, minio_tls):
+    """The store refuses it, and nothing is stored."""
+    front.spoils = True
+    with pytest.raises(StorageUnavailableError, match="other data than was sent"):
+        put()
+    assert front.parts == {CHEAP}
+    assert minio_tls.root.keys_in(BUCKET) == []
+
+
+def answer(call, status, code="", nth=1):
+    """The proxy answers one call itself, without a `Server` header."""
+    return CallFault(CallFaultKind.ANSWER, call, nth=nth, status=status, code=code)
+
+
+DOUBTS = {
+    "an unknown server": answer(Call.HEAD, 404),
+    "it does not know the algorithm": answer(Call.INITIATE, 400, "InvalidArgument"),
+    "it names no upload": answer(Call.INITIATE, 200),
+    "a policy forbids unsigned payloads": answer(Call.PART, 403, "AccessDenied"),
+    "it refuses the right part": answer(Call.PART, 400, "BadDigest"),
+    "it takes the changed part": answer(Call.PART, 200, nth=2),
+    "it refuses that for another reason": answer(Call.PART, 400, "InvalidRequest", nth=2),
+    "the connection breaks": CallFault(CallFaultKind.LOSE, Call.PART),
+}
+
+
+@pytest.mark.parametrize("doubt", DOUBTS)
+def test_any_doubt_keeps_the_signature(front, put, doubt):
+    """The upload succeeds all the same."""
+    front.set(DOUBTS[doubt])
+    assert put().size == len(BODY)
+    assert front.parts == {SIGNED}
+    assert front.count(Call.DELETE) == front.count(Call.PUT) == 0
+
+
+def test_a_source_that_fails_early(front, put):
+    """Its error is raised, and never retried: the second attempt would store a part of the data."""
+    error = StorageUnavailableError("read", "the other store broke off")
+
+    def chunks():
+        yield BODY[:MIB]
+        raise error
+
+    with pytest.raises(StorageUnavailableError) as raised:
+        put(chunks(), max_retries=2)
+    assert raised.value is error
+    assert front.seen == []
+
+
+@pytest.mark.parametrize("token", [None, "of-a-session"])
+def test_the_probe_is_unsigned_with_any_keys(token):
+    """Else it would not notice a policy that forbids unsigned payloads."""
+    request = SignableRequest("PUT", "https://s3.test/b/k?partNumber=1", b"1", {PAYLOAD: UNSIGNED})
+    assert sign(Keys("key", "secret", token), request, "us-east-1")[PAYLOAD] == UNSIGNED

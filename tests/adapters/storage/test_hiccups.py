@@ -1,0 +1,242 @@
+"""Every request of a backup, a copy, a restore and a prune fails once, on each store, and all four succeed.
+
+The faults are those that the vendors' SDKs retry: botocore's standard and legacy modes, azure-core's
+RetryPolicy, and Cloud Storage documentation, "Retry strategy".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import count
+from typing import NamedTuple
+
+import pytest
+from msgspec.structs import asdict, replace
+from tests.contracts.storage.operations import KEY, blocks, keys, read
+from tests.contracts.storage.stores import s3_credentials
+from tests.flows.restore.site import RestoreSite
+from tests.flows.runs import run_to
+from tests.flows.site import EARLIER, PREFIX, QUICK, plan_of
+from tests.harness import build
+from tests.harness.ports import free_ports
+from tests.harness.proxies.calls import Call, CallFault
+from tests.harness.proxies.calls import CallFaultKind as Kind
+from tests.harness.proxies.hiccups import Hiccups, ResumingProxy
+from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.harness.storage.azurite import ACCOUNT
+from tests.harness.storage.azurite import KEY as ACCOUNT_KEY
+from tests.harness.storage.gcs import FakeGcs
+from tests.harness.storage.gcs_identities import AccountKey
+from tests.harness.storage.minio import Minio
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.documents.provider_options import AzureOptions
+from bao_backup.core.documents.target import ObjectLock, Target
+from bao_backup.core.errors.storage import ObjectExistsError, StorageUnavailableError
+from bao_backup.core.storage.options import LockMode
+from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.backup.prune import carry_out
+from bao_backup.flows.backup.retention import store_clock_offset
+from bao_backup.flows.backup.run import BackupFlow
+from bao_backup.flows.catalog.copy import CopyFlow
+from bao_backup.flows.catalog.verify import VerifyVerdict
+from bao_backup.flows.run_context import RunContext
+from bao_backup.testing.server import MemoryBao
+
+pytestmark = pytest.mark.servers
+
+OLDEST = f"{PREFIX}/2026-11-22T00-00-00Z-00000003.snap"
+STORES = ("s3", "gcs", "azure")
+ALL = tuple(Call)
+WITH_BODY = (Call.PUT, Call.PART, Call.COMPLETE, Call.DELETE_MANY)
+
+
+def answer(status, code="Unheard"):
+    """The store refuses the request."""
+    return CallFault(Kind.ANSWER, status=status, code=code)
+
+
+#: name -> the faults of each request in turn, the calls that they can befall, and the stores that have them
+WAYS = {
+    "reset": ([CallFault(Kind.DROP)], ALL, STORES),
+    "done, then reset": ([CallFault(Kind.LOSE)], ALL, STORES),
+    "done, then closed": ([CallFault(Kind.HANG_UP)], ALL, STORES),
+    "done, then 500": ([CallFault(Kind.FAIL_LATE)], ALL, STORES),
+    "half an answer": ([CallFault(Kind.CLOSE)], ALL, STORES),
+    "408, 429, 502, 503, 504": ([answer(status) for status in (408, 429, 502, 503, 504)], ALL, STORES),
+    "400 RequestTimeout": ([answer(400, "RequestTimeout")], WITH_BODY, ["s3"]),
+    "400 BadDigest": ([answer(400, "BadDigest")], WITH_BODY, ["s3"]),
+    # An answer to HEAD has no code, so no SDK retries it.
+    "400 Throttling": ([answer(400, "Throttling")], {*ALL} - {Call.HEAD}, ["s3"]),
+    "200 InternalError": ([answer(200, "InternalError")], (Call.COMPLETE, Call.DELETE_MANY), ["s3"]),
+}
+_number = count()
+
+
+class Hasty(Target, frozen=True, kw_only=True):
+    """A target that hardly pauses before a retry."""
+
+    first_retry_pause = 0.001
+
+
+class Service(NamedTuple):
+    """A server behind a proxy."""
+
+    proxy: FaultyProxy
+    target: Target
+    credentials: dict
+    make_bucket: object
+
+    def open(self, **changes):
+        """A new bucket, and no faults."""
+        self.proxy.set()
+        bucket = f"hiccups-{next(_number)}"
+        self.make_bucket(bucket)
+        return open_store(Hasty(**asdict(replace(self.target, bucket=bucket, **changes))), self.credentials)
+
+
+@pytest.fixture(scope="module")
+def minio(servers_folder) -> Iterator[Minio]:
+    """Not the shared one: lost answers leave unfinished uploads, which MinIO lists for every bucket."""
+    with Minio(servers_folder / "minio-hiccups", build.binary("minio")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def s3(minio) -> Iterator[Service]:
+    """MinIO."""
+    with FaultyProxy(minio.url) as proxy:
+        yield Service(proxy, Target(endpoint=proxy.url), s3_credentials(minio), minio.root.make_bucket)
+
+
+@pytest.fixture(scope="module")
+def azure(azurite) -> Iterator[Service]:
+    """Azurite."""
+    with FaultyProxy(azurite.url.removesuffix(f"/{ACCOUNT}")) as proxy:
+        options = AzureOptions(storage_account=ACCOUNT)
+        target = Target(provider=Provider.AZURE, endpoint=f"{proxy.url}/{ACCOUNT}", azure=options)
+        yield Service(proxy, target, {"accountKey": ACCOUNT_KEY}, azurite.root.make_container)
+
+
+@pytest.fixture(scope="module")
+def gcs(servers_folder) -> Iterator[Service]:
+    """A fake-gcs-server that knows its proxy's address."""
+    (port,) = free_ports(1)
+    binary, folder = build.binary("fake-gcs-server"), servers_folder / "gcs-hiccups"
+    with (
+        ResumingProxy(f"http://127.0.0.1:{port}") as proxy,
+        FakeGcs(folder, binary, port, f"127.0.0.1:{proxy.port}") as server,
+    ):
+        target = Target(provider=Provider.GCS, endpoint=proxy.url)
+        yield Service(proxy, target, {"credentials.json": AccountKey().file}, server.make_bucket)
+
+
+def context_of(site):
+    """For one flow."""
+    return RunContext(site.clock, site.stop, site.reporter)
+
+
+def back_up(site, key):
+    """A backup of the site's present data."""
+    bao = MemoryBao(site.cluster)
+    return BackupFlow(run_to(key), bao=bao, store=site.store, context=context_of(site), retry=QUICK).take()
+
+
+@pytest.mark.parametrize(
+    ("name", "way"), [(name, way) for name in STORES for way in WAYS if name in WAYS[way][2]]
+)
+def test_every_request_fails_once(request, name, way):
+    """With the default retries, and without a warning."""
+    service, site = request.getfixturevalue(name), RestoreSite()
+    elsewhere, site.store = site.store, service.open()
+    faults, calls, _ = WAYS[way]
+    hiccups = service.proxy.round = Hiccups(*faults, calls=calls)
+
+    assert back_up(site, OLDEST).warnings == ()
+
+    for source, copies, key in ((site.store, elsewhere, OLDEST), (elsewhere, site.store, EARLIER)):
+        (backup,) = [each for each in catalogue(source.list(PREFIX), PREFIX) if each.key == key]
+        assert CopyFlow(source, copies, context_of(site)).copy(backup).verdict is VerifyVerdict.COPIED
+
+    site.run()
+    assert site.data() == "old"
+
+    store_clock_offset(site.store, PREFIX, site.clock, 1)
+    plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
+    assert carry_out(site.store, plan).dropped == (OLDEST,)
+    assert site.store.delete_many(["one", "other"]) == {}
+
+    service.proxy.set()
+    assert hiccups.count >= (30 if calls is ALL else 4)
+    assert len(site.way_back()) == 1
+    assert (site.body(EARLIER), read(elsewhere, OLDEST)) == (site.old, site.new)
+    assert [key for key in keys(site.store) if "pre-restore" not in key] == [EARLIER, f"{EARLIER}.json"]
+
+
+@pytest.mark.parametrize("name", STORES)
+def test_every_request_times_out_once(request, name):
+    """The operations of the port side by side, since each request takes a whole timeout."""
+    service = request.getfixturevalue(name)
+    # On a busy machine, more requests time out than are meant to.
+    store = service.open(request_timeout_seconds=1, max_retries=20, retry_timeout_seconds=600)
+    for key in ("get", "head", "replace", "delete", "many/1", "many/2", "list/1"):
+        store.create(key, b"old")
+    seen = store.head("replace")
+    service.proxy.round = Hiccups(CallFault(Kind.HOLD))
+    with ThreadPoolExecutor(9) as pool:
+        results = [
+            pool.submit(lambda: store.put("put", iter([b"new"])).size),
+            pool.submit(lambda: store.create("create", b"new").size),
+            pool.submit(lambda: store.replace(seen, b"new").size),
+            pool.submit(read, store, "get"),
+            pool.submit(lambda: store.head("head").size),
+            pool.submit(keys, store, "list"),
+            pool.submit(store.delete, "delete"),
+            pool.submit(store.delete_many, ["many/1", "many/2"]),
+        ]
+    service.proxy.set()
+    assert [result.result() for result in results] == [3, 3, 3, b"old", 3, ["list/1"], None, {}]
+    assert keys(store) == ["create", "get", "head", "list/1", "put", "replace"]
+
+
+def test_lost_answers_still_lock(s3, minio):
+    """A backup and a receipt that arrived unconfirmed are locked, and neither is sent twice."""
+    lockable = s3._replace(make_bucket=minio.root.make_lockable)
+    store = lockable.open(object_lock=ObjectLock(mode=LockMode.GOVERNANCE, days=1))
+    s3.proxy.round = Hiccups(CallFault(Kind.LOSE))
+    written = [store.put(KEY, iter([b"backup"])), store.create(f"{KEY}.json", b"receipt")]
+    s3.proxy.set()
+    bucket = store.location.removeprefix("s3://")
+    for stored in written:
+        assert stored.locked_until is not None
+        assert b"GOVERNANCE" in minio.root.ask("GET", f"/{bucket}/{stored.key}", {"retention": ""}).body
+    assert minio.root.ask("GET", f"/{bucket}", {"versions": ""}).body.count(b"<Version>") == 2
+
+
+def test_another_object_is_not_taken_for_ours(s3):
+    """Even if it has the same size."""
+    store = s3.open()
+    store.put(KEY, blocks(1, 100, seed=1))
+    s3.proxy.set(CallFault(Kind.DROP, Call.PUT), CallFault(Kind.ANSWER, Call.COMPLETE, times=None))
+    with pytest.raises(ObjectExistsError):
+        store.create(KEY, bytes(100))
+    with pytest.raises(StorageUnavailableError) as raised:
+        store.put(KEY, blocks(1, 100, seed=2))
+    assert not raised.value.restartable  # the retries are used up
+
+
+@pytest.mark.parametrize(("retries", "uploads"), [(5, 3), (0, 1)])
+def test_restarts_end(s3, retries, uploads):
+    """A part that always fails ends the run, and leaves nothing."""
+    site = RestoreSite()
+    site.store = s3.open(max_retries=retries)
+    site.store.create(f"{PREFIX}/other", b"")
+    s3.proxy.seen.clear()
+    s3.proxy.set(CallFault(Kind.ANSWER, Call.PART, times=None, status=400, code="RequestTimeout"))
+    with pytest.raises(StorageUnavailableError, match="400 RequestTimeout"):
+        back_up(site, EARLIER)
+    assert s3.proxy.count(Call.INITIATE) == s3.proxy.count(Call.ABORT) == uploads
+    assert keys(site.store) == [f"{PREFIX}/other"]

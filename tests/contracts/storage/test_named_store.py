@@ -1,0 +1,61 @@
+"""The suite against a bucket that its user names: it touches nothing else, and leaves nothing."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+from tests.contracts.storage.named_store import InFolder
+from tests.contracts.storage.operations import KEY
+from tests.contracts.storage.streaming import ROOT
+
+from bao_backup.ports import Store
+
+
+def run_suite(minio, bucket, keys, tests, cache):
+    """Some of the tests, as `make test-store` runs them."""
+    url = f"s3://{bucket}/mine?endpoint={minio.url}"
+    given = {"AWS_ACCESS_KEY_ID": keys.access_key, "AWS_SECRET_ACCESS_KEY": keys.secret_key}
+    command = [sys.executable, "-m", "pytest", "tests/contracts/storage/test_store.py", "-k", tests]
+    return subprocess.run(
+        [*command, f"--store={url}", "-o", f"cache_dir={cache}"],
+        cwd=ROOT,
+        env=os.environ | given,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def test_the_folder_has_the_whole_port():
+    """A new method of the port must get its keys moved into the folder, too."""
+    assert {name for name in vars(Store) if name[0] != "_"} <= {*vars(InFolder), "location", "describe"}
+
+
+@pytest.mark.servers
+def test_the_bucket_is_as_before(minio, bucket, tmp_path):
+    """Even objects and uploads with the names that the tests use stay."""
+    there = sorted([KEY, "a/b", f"mine/{KEY}", "mine/a/b"])
+    for key in there:
+        minio.root.put(bucket, key, b"the user's")
+    minio.root.begin_upload(bucket, f"mine/{KEY}")
+    ended = run_suite(
+        minio, bucket, minio.root.keys, "test_prefix or test_delete_if or test_create_twice", tmp_path
+    )
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert "3 passed" in ended.stdout
+    assert f"s3://{bucket}/mine/bao-backup-test-" in ended.stdout
+    assert sorted(minio.root.keys_in(bucket)) == there
+    assert len(minio.root.uploads(bucket)) == 1
+
+
+@pytest.mark.servers
+def test_no_test_runs_without_the_right_to_delete(minio, bucket, tmp_path):
+    """Only the empty probe stays, and the error names it."""
+    user = minio.add_user("hoarder", "secret-of-hoarder", ["s3:PutObject", "s3:ListBucket"], [bucket])
+    ended = run_suite(minio, bucket, user.keys, "test_prefix", tmp_path)
+    (probe,) = minio.root.keys_in(bucket)
+    assert ended.returncode == pytest.ExitCode.USAGE_ERROR
+    assert f"delete s3://{bucket}/{probe}" in ended.stderr
