@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 from tests.cli.conftest import Command
-from tests.cli.world import World, plain_environment, start
+from tests.cli.world import TIMEOUT, World, plain_environment, start
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.core.check.report import probe_keys
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.result import decode_result
+from bao_backup.core.storage.probes import probe_keys
 
 #: What a folder does not tell of itself.
 OF_BUCKETS = {"versioning", "lock", "lifecycle", "uploads", "encryption"}
@@ -160,7 +160,7 @@ def test_as_a_job(world: World, server: DevelopmentServer, tmp_path: Path) -> No
     )
     variables = {**to_environment(settings), "BACKUP_RESULT_PATH": str(tmp_path / "result.json")}
     process = start("check", "--output", "json", environment=plain_environment(**variables))
-    out, err = process.communicate(timeout=60)
+    out, err = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 0, err
     assert states(json.loads(out))["nextSlot"] == "Skipped"
     result = decode_result((tmp_path / "result.json").read_bytes())
@@ -171,12 +171,12 @@ def test_as_a_job(world: World, server: DevelopmentServer, tmp_path: Path) -> No
 def test_a_signal_while_it_waits(world: World, tmp_path: Path) -> None:
     """The check ends soon. Its result has the lines so far, and the signal."""
     file = tmp_path / "result.json"
-    process = start("check", "--config", str(world.config), "--wait", "60", "--result", str(file))
+    process = start("check", "--config", str(world.config), "--wait", "300", "--result", str(file))
     assert process.stderr is not None
     while "waiting for a leader" not in process.stderr.readline():
         assert process.poll() is None
     process.send_signal(signal.SIGTERM)
-    out, err = process.communicate(timeout=20)
+    out, err = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 7, err
     assert out.startswith("LINE")
     result = decode_result(file.read_bytes())
@@ -198,3 +198,13 @@ def test_a_result_of_a_failure(command: Command, world: World, tmp_path: Path) -
     result = decode_result(file.read_bytes())
     assert result is not None
     assert result.exit_code == 1
+
+
+@pytest.mark.usefixtures("server")
+def test_kubernetes_or_this_machine(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Both as options are an error. The variable that other commands read changes no check of a server."""
+    both = command("check", "--kubernetes")
+    assert (both.code, both.out) == (1, "")
+    assert "--config belongs to a check of server and store" in both.complaint
+    monkeypatch.setenv("BAO_BACKUP_KUBERNETES", "true")
+    assert states(command("check", "--output", "json").json)["snapshot"] == "Passed"

@@ -1,13 +1,16 @@
-"""Checks, scrubs and copies on a real node: real Jobs, with a JWT, a real OpenBao and a real MinIO."""
+"""Checks, scrubs, copies and hooks on a real node: real Jobs, with a JWT, OpenBao and MinIO."""
 
 from __future__ import annotations
 
 import secrets
+from pathlib import Path
 from typing import Any
 
 import pytest
+from tests.cluster.node import before_upgrade
 from tests.cluster.node.site import RIGHTS, NodeSite
 from tests.cluster.operator.program import Operator
+from tests.harness.page import Terminal
 
 pytestmark = pytest.mark.servers
 
@@ -71,12 +74,13 @@ def test_backups_are_read_again(site: NodeSite) -> None:
     """A separate Job reads them, and the condition has the result."""
     site.add("read", scrub={"schedule": "@every 15s", "everyDays": 1})
     site.ask("read")
+    # The first scrub may come before the backup.
+    site.until("a statement", lambda: any(".verified-" in key for key in site.keys_of("read")), seconds=180)
     site.until(
         "the scrub", lambda: site.condition("read", "BackupsVerified").get("status") == "True", seconds=180
     )
     scrub = site.cluster("read")["status"]["backup"]["scrub"]
     assert scrub["last"]["outcome"] == "Passed"
-    assert any(".verified-" in key for key in site.keys_of("read"))
 
 
 def test_backups_are_copied(site: NodeSite) -> None:
@@ -97,3 +101,34 @@ def test_backups_are_copied(site: NodeSite) -> None:
         assert minio.root.get(second, key) == minio.root.get(site.bucket, key)
     site.plane.kubectl("delete", "openbaocluster", "copied", "-n", site.namespace)
     minio.root.remove_bucket(second)
+
+
+def test_a_failed_backup_stops_a_helm_upgrade(site: NodeSite, operator_image: str, tmp_path: Path) -> None:
+    """With the page's hook and commands. The first upgrade has its backup; that one does not count again."""
+    work = tmp_path / "work"
+    before_upgrade.write_files(work, site, operator_image)
+    site.add("openbao")
+    with Terminal(work, before_upgrade.environment(tmp_path, site)) as terminal:
+
+        def paste(commands, version):
+            (work / "values.yaml").write_text(f"version: {version}")
+            return terminal.paste(commands.replace("-n openbao", f"-n {site.namespace}"), seconds=900)
+
+        def version():
+            return site.plane.find("configmap", "servers", site.namespace)["data"]["version"]
+
+        installed = paste("helm -n openbao install openbao ./openbao --values values.yaml", "first")
+        assert (installed.failed, version()) == ("", "first"), installed.printed
+
+        done = paste(f"{before_upgrade.UPGRADE}\n{before_upgrade.LOG}", "second")
+        assert (done.failed, version()) == ("", "second"), done.printed
+        receipt = site.proven("openbao")
+        assert receipt["trigger"] == "PreUpgrade"
+        assert f"{site.namespace}/openbao/pre-upgrade-" in receipt["key"]
+        assert receipt["key"] in done.printed
+
+        site.change("openbao", {"spec": {"backup": {"auth": {"role": "nobody"}}}})
+        stopped = paste(f"{before_upgrade.UPGRADE}\n{before_upgrade.LOG}", "third")
+        assert (stopped.failed, version()) == ("1:helm", "second"), stopped.printed
+        assert "pre-upgrade hooks failed" in stopped.printed
+        assert f"bao-backup: {site.backup('openbao')['lastFailureReason']}: " in stopped.printed

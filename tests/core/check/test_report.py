@@ -18,13 +18,11 @@ from bao_backup.core.check.report import (
     LineState,
     failed,
     in_one_line,
-    is_probe,
     judge_server_clock,
     judge_slots,
     judge_store_clock,
     not_permitted,
     passed,
-    probe_keys,
     result_of,
     skipped,
 )
@@ -35,6 +33,7 @@ from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_res
 from bao_backup.core.schedule.clocks import clock_offset
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.storage.probes import is_probe, probe_keys
 from bao_backup.core.storage.settings import check_key
 
 NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)
@@ -214,6 +213,20 @@ def test_a_lock_of_the_store() -> None:
     """The store's own default lock is reported."""
     facts = StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days")
     assert "by itself the store locks each object: GOVERNANCE for 3 days" in line_of("lock", facts).words
+
+
+@pytest.mark.parametrize(
+    ("expected", "remedy"),
+    [
+        ({"retention": DROPS}, "s3.objectLock: true"),
+        ({"locked_by_default": True, "lock_seen": False}, "s3:GetObjectRetention"),
+        ({"retention": DROPS, "locked_by_default": True, "lock_seen": True}, ""),
+    ],
+)
+def test_a_lock_that_runs_do_not_know(expected, remedy):
+    """The document does not name it, or the identity may not read it."""
+    line = line_of("lock", StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days"), **expected)
+    assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 
 
 KEPT: list[tuple[ClassPolicy | None, float | None]] = [

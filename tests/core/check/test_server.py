@@ -8,7 +8,9 @@ from msgspec.structs import replace
 from bao_backup.core.check.report import LineState
 from bao_backup.core.check.server import LATE_ENTRIES, judge_nodes, judge_rights, judge_seal
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
+from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
 LEADER = Leader(address="https://bao-0:8200")
@@ -29,10 +31,14 @@ STATIC = Seal(type="static", shares=3, threshold=2)
 )
 def test_rights(found: Capabilities, more: str) -> None:
     """A snapshot has begun, so the rights suffice; more rights are a warning."""
-    line = judge_rights(found)
+    line = judge_rights(found, LeaderCheck(index=1))
     assert line.state is LineState.PASSED
     assert more in line.words
     assert bool(line.remedy) == bool(more)
+    assert (
+        "could not be learned (it is hidden)"
+        in judge_rights(found, LeaderCheck(problem="it is hidden")).remedy
+    )
 
 
 @pytest.mark.parametrize(
@@ -71,15 +77,15 @@ def test_seals(seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remed
 )
 def test_nodes(other: Node, remedy: str) -> None:
     """A faulty node is not a failure of backups; it is reported with what to do."""
-    line = judge_nodes((ACTIVE, other), ("a", "b"), LEADER)
+    line = judge_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
     assert line.state is LineState.PASSED
-    assert line.words == "2 nodes asked, https://bao-0:8200 leads"
+    assert line.words == "2 nodes asked, https://bao-0:8200 leads; that address is one node"
     assert (remedy in line.remedy) if remedy else not line.remedy
 
 
 @pytest.mark.parametrize(("members", "told"), [(None, False), (("a",), False), (("a", "b", "c"), True)])
 def test_nodes_without_an_address(members: tuple[str, ...] | None, told: bool) -> None:
     """Members that no address leads to: backups stop when the leader changes."""
-    line = judge_nodes((ACTIVE,), members, LEADER)
+    line = judge_nodes((ACTIVE,), members, LEADER, Route())
     assert ("the cluster has 3" in line.words) == told
     assert ("give the address of each node" in line.remedy) == told

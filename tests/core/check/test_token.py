@@ -18,7 +18,7 @@ DAY = 24 * 3600
         (LoginFacts(known=True, seconds_left=DAY, periodic=True), "without one it ends in 1d", ""),
         (LoginFacts(known=True, uses_left=5, seconds_left=DAY), "5 uses left", "each backup needs several"),
         (LoginFacts(known=False), "the next line shows", ""),
-        (LoginFacts(), "the next line shows", ""),
+        (LoginFacts(), "may not read when it expires", "auth/token/lookup-self"),
     ],
 )
 def test_what_is_left_of_a_token(facts: LoginFacts, words: str, remedy: str) -> None:

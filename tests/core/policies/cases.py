@@ -18,6 +18,7 @@ from bao_backup.core.policies.bundle import to_script
 from bao_backup.core.policies.from_document import request_of_document
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
+from bao_backup.core.policies.s3_policy import IRSA
 
 FOLDER = Path(__file__).parents[2] / "data" / "policies"
 ISSUER = "https://oidc.eks.eu-central-1.amazonaws.com/id/ABC"
@@ -119,6 +120,11 @@ CASES: dict[str, PolicyRequest] = {
         ),
         Purpose.PRUNE,
     ),
+    "aws-irsa": asked(
+        cluster({"bucket": "backups", "workloadIdentity": {"serviceAccountAnnotations": {IRSA: ROLE}}}),
+        issuer=ISSUER,
+    ),
+    "aws-locked-prune": asked(cluster({"bucket": "backups", "s3": {"objectLock": True}}), Purpose.PRUNE),
     "aws-copy": asked(cluster({"bucket": "elsewhere", "pathPrefix": "raft", **KEYS}), Purpose.COPY),
     "gcs-copy": asked(cluster({"provider": "gcs", "bucket": "elsewhere"}), Purpose.COPY),
     "folder": asked(cluster({"provider": "file", "path": "/srv/backups"}, tokenSecretRef={"name": "token"})),

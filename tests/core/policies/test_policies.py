@@ -137,21 +137,29 @@ def test_tags_need_a_right_wherever_something_is_written(purpose: Purpose) -> No
 @pytest.mark.parametrize(
     ("key", "resource", "aliases"),
     [
-        ("1234", "arn:aws:kms:us-east-1:*:key/1234", None),
+        ("1234", "arn:aws:kms:eu-west-1:*:key/1234", None),
         ("arn:aws:kms:eu-west-1:1:key/1", "arn:aws:kms:eu-west-1:1:key/1", None),
-        ("alias/bao", "arn:aws:kms:us-east-1:*:key/*", "alias/bao"),
-        ("arn:aws:kms:us-east-1:1:alias/bao", "arn:aws:kms:us-east-1:*:key/*", "alias/bao"),
+        ("alias/bao", "arn:aws:kms:eu-west-1:*:key/*", "alias/bao"),
+        ("arn:aws:kms:eu-west-1:1:alias/bao", "arn:aws:kms:eu-west-1:*:key/*", "alias/bao"),
     ],
 )
 def test_a_key_of_ones_own(key: str, resource: str, aliases: str | None) -> None:
     """To make data keys and to read parts, through S3 alone; an alias is a condition, as KMS has it."""
-    document = cluster({"bucket": "b", "s3": {"sse": "aws:kms", "kmsKeyId": key}})
+    document = cluster({"bucket": "b", "region": "eu-west-1", "s3": {"sse": "aws:kms", "kmsKeyId": key}})
     found = statements(s3_policy.aws_policy(asked(document)))["Encryption"]
     assert found["Action"] == ["kms:GenerateDataKey", "kms:Decrypt"]
     assert found["Resource"] == resource
-    assert found["Condition"]["StringLike"] == {"kms:ViaService": "s3.us-east-1.amazonaws.com"}
+    assert found["Condition"]["StringLike"] == {"kms:ViaService": "s3.eu-west-1.amazonaws.com"}
     named = {"kms:ResourceAliases": aliases} if aliases else None
     assert found["Condition"].get("ForAnyValue:StringEquals") == named
+
+
+@pytest.mark.parametrize(("region", "named"), [("cn-north-1", "cn-north-1"), ("us-east-1", "*")])
+def test_the_service_of_a_key(region, named):
+    """Its name ends alike in China. The default region may give way to that of the credentials."""
+    document = cluster({"bucket": "b", "region": region, "s3": {"sse": "aws:kms", "kmsKeyId": "1"}})
+    found = statements(s3_policy.aws_policy(asked(document)))["Encryption"]
+    assert found["Condition"]["StringLike"] == {"kms:ViaService": f"s3.{named}.amazonaws.com"}
 
 
 LOCK = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
@@ -164,10 +172,10 @@ def test_locks_need_rights_wherever_something_is_written(endpoint: str, purpose:
     locked = asked(cluster({"bucket": "b", "endpoint": endpoint, **LOCK}), purpose)
     found = s3_policy.aws_policy(locked) if not endpoint else s3_policy.minio_policy(locked)
     actions = [each for statement in found["Statement"] for each in statement["Action"]]
-    assert [each for each in actions if "Retention" in each] == [
+    assert {each for each in actions if "Retention" in each} == {
         "s3:PutObjectRetention",
         "s3:GetObjectRetention",
-    ]
+    }
     assert "Bypass" not in json.dumps(found)
 
 
@@ -231,6 +239,11 @@ def test_amazons_own_key_needs_no_right() -> None:
     [
         ({}, True, "aws"),
         ({"region": "cn-north-1"}, True, "aws-cn"),
+        (
+            {"endpoint": "https://s3.eusc-de-east-1.amazonaws.eu", "region": "eusc-de-east-1"},
+            True,
+            "aws-eusc",
+        ),
         ({"region": "us-gov-west-1"}, True, "aws-us-gov"),
         ({"endpoint": "https://s3.cn-north-1.amazonaws.com.cn", "region": "cn-north-1"}, True, "aws-cn"),
         ({"roleArn": "arn:aws-iso:iam::1:role/r"}, True, "aws-iso"),
@@ -328,7 +341,7 @@ SNAPSHOT = "sys/storage/raft/snapshot"
             Purpose.BACKUP,
             {"auth": secret("token")},
             False,
-            {SNAPSHOT: READ, "sys/capabilities-self": ("update",)},
+            {SNAPSHOT: READ, "auth/token/lookup-self": READ, "sys/capabilities-self": ("update",)},
         ),
         (Purpose.RESTORE, {}, False, {SNAPSHOT: ("read", "update"), **KNOWN, **MEMBERS, **SELF}),
         (
@@ -441,6 +454,13 @@ def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpo
                 pattern = literal(probe.removeprefix("arn:aws:s3:::"))
                 assert pattern.fullmatch(f"b/{found.prefix}/.bao-backup-check-0a1b2c3d")
                 assert not pattern.fullmatch(f"b/{found.prefix}/2026-11-22T02-00-00Z-0a1b2c3d.snap")
+        elif each["Sid"] == "Holds":
+            backup = f"{found.prefix}/2026-11-22T02-00-00Z-0a1b2c3d.snap"
+            for kind, resource in zip(("pinned", "shrunk"), each["Resource"], strict=True):
+                pattern, mark = literal(resource.removeprefix("arn:aws:s3:::")), f".{kind}-2027.json"
+                assert pattern.fullmatch(f"b/{backup}{mark}")
+                others = (backup, f"{backup}.json", f"{backup}.un{mark[1:]}", f"more/{backup}{mark}")
+                assert not any(pattern.fullmatch(f"b/{other}") for other in others)
         else:
             assert each["Resource"] == "arn:aws:s3:::b"
             assert set(each["Action"]) <= {"s3:ListBucket", "s3:ListBucketMultipartUploads"}

@@ -14,7 +14,7 @@ from tests.flows.site import KEY as BACKUP
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.check.report import PROBE, CheckReport, LineState, probe_keys
+from bao_backup.core.check.report import CheckReport, LineState
 from bao_backup.core.check.storage import FACTS, StoreExpectations
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -33,6 +33,7 @@ from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.probes import PROBE, probe_keys
 from bao_backup.flows.check.run import CheckFlow, CheckOrder
 from bao_backup.flows.check.server import NAMES as OF_SERVER
 from bao_backup.flows.check.storage import NAMES as OF_STORE

@@ -69,7 +69,7 @@ def world(site: Site, openbao: RaftCluster, in_bucket: BucketPlace) -> World:
 def check(world: World, **described: Any) -> Ended:
     """Describe the cluster and check it."""
     target = described.pop("target", None) or world.place.target(world.site)
-    world.site.describe("checked", world.openbao, target, **described)
+    world.site.describe("checked", world.openbao, target, **{"schedule": "@daily", **described})
     return world.site.run("check", "checked", "--output", "json")
 
 

@@ -398,9 +398,26 @@ def test_who_locks_sets_locks_and_reads_longer_ones(
     assert (ended.code == 0) == works, ended.err
 
 
-def test_the_rules_are_taken(least: Least) -> None:
+def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
+    """No delete marker hides it: without the right to read locks, and with it, whatever the receipt says."""
+    locking.root.make_lockable("by-default")
+    locking.root.ask("PUT", "/by-default", {"object-lock": ""}, LONGER.encode())
+    user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
+    least = Least(site, BucketPlace(locking, "by-default"), openbao, user)
+    least.describe(s3={"objectLock": True})
+    blind = without(least.printed(), "s3:GetObjectRetention")
+    first, second = least.as_owner(blind).result, least.back_up().result
+    assert "s3:GetObjectRetention" in first["warnings"][0]
+    assert "its lock is unknown, so it is kept" in second["retention"]["failed"][0]
+    least.allow(least.printed("prune"))
+    assert "it is locked until" in site.run("prune", CLUSTER).err
+    assert proven(least) == {first["key"], second["key"]}
+
+
+@pytest.mark.parametrize("tags", [{}, {"bao-backup-expires": "true"}], ids=["all", "tagged"])
+def test_the_rules_are_taken(least: Least, tags) -> None:
     """MinIO accepts the XML, and returns the same rules."""
-    target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups & more")
+    target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups & more", tags=tags)
     retention = {"maxAge": "720h", "preUpgrade": {"maxAge": "2160h"}}
     least.site.describe(CLUSTER, least.openbao, target, retention=retention)
     printed = least.site.run("policy", CLUSTER, "lifecycle", "--output", "json").json["lifecycle"]
@@ -412,3 +429,24 @@ def test_the_rules_are_taken(least: Least) -> None:
     for prefix, days in (("20", 30), ("pre-upgrade-", 90)):
         assert f"<Prefix>backups &amp; more/default/{CLUSTER}/{prefix}</Prefix>" in kept
         assert f"<Days>{days}</Days>" in kept
+    assert ("<Key>bao-backup-expires</Key>" in kept) == bool(tags)
+
+
+def test_a_copy_may_end_a_pin_and_delete_no_backup(least, tmp_path):
+    """With the printed policy, `unpin` reaches the copy. With one from before, the run warns."""
+    site, first = least.site, tmp_path / "first"
+    first.mkdir()
+    second = least.place.target(site, keys=least.user.keys)
+    copy = {"schedule": "@daily", "target": second}
+    site.describe(CLUSTER, least.openbao, {"provider": "file", "path": str(first)}, copy=copy)
+    policy = least.printed("copy")
+    least.allow(without(policy, "s3:DeleteObject"))
+    for arguments in (("backup",), ("pin", "latest"), ("copy",), ("unpin", "latest"), ("copy",)):
+        ended = site.run(arguments[0], CLUSTER, *arguments[1:])
+        assert ended.code == 0, ended.err
+    assert "run `bao-backup unpin" in ended.err
+    least.allow(policy)
+    assert "is unpinned in s3://" in site.run("copy", CLUSTER).err
+    (backup,) = first.rglob("*.snap")
+    denied = least.user.request("DELETE", f"/{least.place.bucket}/{backup.relative_to(first)}")
+    assert denied.status == 403

@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
-from datetime import datetime
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
-from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.check_settings import plan_check
-from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.cluster import ClusterSelection, secrets_beside, selection_options
+from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options
+from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.server import ServerOptions, server_options
 from bao_backup.cli.selection.waiting import Seconds
-from bao_backup.core.check.report import CheckReport, LineState, result_of
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.run.result import failed
+from bao_backup.core.check.report import CheckReport, LineState
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.environment import VARIABLE
 from bao_backup.core.values import Value
-from bao_backup.executor.backup import hold_own_claim
-from bao_backup.executor.result_file import leave_result
-from bao_backup.flows.run_context import RunContext
+from bao_backup.executor.tasks.frame import run_task
+from bao_backup.executor.tasks.table import CHECK
 from bao_backup.terminal.output import (
     output_option,
     print_json,
@@ -31,18 +32,22 @@ from bao_backup.terminal.output import (
     result_option,
 )
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import login_of_location, stopped_by_signals
 
 #: The time limit of a check, in seconds.
 DEADLINE = 600.0
+_OF_KUBERNETES = {"kubernetes", "kubeconfig", "kube_context"}
+_OF_THIS_MACHINE = {"config", "target", "result", "wait"}
 
 EPILOG = """\b
 Examples:
   bao-backup check --config clusters.yaml
   bao-backup check --config clusters.yaml --cluster vault --output json
   bao-backup check --target "s3://backups/team-a?region=eu-central-1"
+  bao-backup check --kubernetes
 With --target, the server is BAO_ADDR (or VAULT_ADDR), if there is one.
 Without --config and --target, the variables of a Kubernetes Job configure it.
+With --kubernetes, it only reads: CRDs, foreign admission policies, and what
+is wrong or ignored in each document. It tests no server and no store.
 The exit code is that of the first failed line, or 0.
 """
 
@@ -70,61 +75,94 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 @click.command("check", epilog=EPILOG)
 @selection_options
 @server_options()
+@manager_options
 @output_option
 @click.option(
     "--wait",
     type=Seconds(min=0, max=DEADLINE),
     default=0.0,
-    help="How long to wait for a leader: seconds, or such as 2m.",
+    help="How long to wait for a leader: a duration, such as 30s or 2m.",
 )
 @result_option
 @quiet_option
+@notify_options
 def check_command(
     *,
     source: ClusterSelection,
     server: ServerOptions,
+    manager: ManagerSelection | None,
     output: str,
     wait: float,
     result: Path | None,
     quiet: bool,
+    notify: NotifyOptions,
 ) -> int:
-    """Test whether backups of a cluster will work from here: server, login, store, rights and clocks.
+    """Test whether backups of a cluster will work from here: server, login, store, permissions and clocks.
 
     The check starts a snapshot and discards it. It writes two small objects beside the backups, and deletes
     them again.
     """
-    hold_own_claim()
-    started = SystemClock().now()
-    try:
-        with stopped_by_signals(DEADLINE) as stop, reporter_for(quiet=quiet) as reporter:
-            prepared = plan_check(source, server, wait)
-            with suppress(BaoBackupError):  # the check reports it
-                if login := login_of_location(prepared.location):
-                    reporter.report(f"store login: {login}")
-            flow = prepared.flow(RunContext(SystemClock(), stop, reporter))
-            try:
-                report = flow.run()
-            except InterruptedRunError:
-                _show(flow.report, output)
-                raise
-    except BaoBackupError as error:
-        _leave(result, error, started)
-        raise
+    if manager is not None and _means_kubernetes(source):
+        found: CheckReport = load("bao_backup.cli.commands.manager.check_kubernetes").check(
+            manager, source.cluster
+        )
+        _show(found, output)
+        if not quiet:
+            _sum_up(found)
+        return found.exit_code
+    with reporter_for(quiet=quiet) as reporter:
+        (report, error), _ = run_task(
+            CHECK,
+            lambda: plan_check(source, server, wait),
+            seconds=lambda: DEADLINE,
+            result_file=result,
+            reporter=reporter,
+        )
     _show(report, output)
+    if error is not None:
+        raise error
     if not quiet:
-        counts = Counter(line.state for line in report.lines)
-        named = {LineState.NOT_PERMITTED: "not permitted"}
-        print_message(", ".join(f"{counts[state]} {named.get(state, state.lower())}" for state in LineState))
-        for line in report.failed[:1]:
-            print_message(f"next, for {line.name}: {line.remedy}")
-    if result is not None:
-        leave_result(result, result_of(report, started=started, finished=SystemClock().now()))
+        _warn_of_silence(source, notify)
+        _sum_up(report)
     return report.exit_code
 
 
-def _leave(file: Path | None, error: BaoBackupError, started: datetime) -> None:
-    if file is not None:
-        leave_result(file, failed(error, started=started, finished=SystemClock().now()))
+def _means_kubernetes(source: ClusterSelection) -> bool:
+    """Whether to check Kubernetes. Its variable alone yields to a configuration, a target or a Job."""
+    given_as = click.get_current_context().get_parameter_source
+    typed = {
+        name for name in (*_OF_KUBERNETES, *_OF_THIS_MACHINE) if given_as(name) is ParameterSource.COMMANDLINE
+    }
+    if not typed & _OF_KUBERNETES:
+        return source.config is None and source.target is None and VARIABLE not in os.environ
+    if others := sorted(typed & _OF_THIS_MACHINE):
+        why = f"--{others[0]} belongs to a check of server and store, and --kubernetes only reads documents"
+        raise ConfigurationError("check", why, hint="leave one of them out")
+    return True
+
+
+def _sum_up(report: CheckReport) -> None:
+    counts = Counter(line.state for line in report.lines)
+    named = {LineState.NOT_PERMITTED: "not permitted", LineState.WARNING: "with a warning"}
+    shown = (state for state in LineState if counts[state] or state is not LineState.WARNING)
+    print_message(", ".join(f"{counts[state]} {named.get(state, state.lower())}" for state in shown))
+    for line in report.failed[:1]:
+        print_message(f"next, for {line.name}: {line.remedy}")
+
+
+def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions) -> None:
+    """Warn of receivers that cannot be used, or are missing. A manager's own check does not know them."""
+    if source.config is None and source.target is None:
+        return
+    secrets = secrets_beside(source.config, source.secrets) if source.config else None
+    receivers = notify.receivers(secrets).read().values()
+    errors = [each for each in receivers if isinstance(each, BaoBackupError)]
+    for error in errors:
+        print_message(f"warning: {error.message}")
+    if len(errors) == len(receivers):
+        print_message(
+            "warning: nobody is told when backups fail; see --notify in docs/how-to/notifications.md"
+        )
 
 
 def _show(report: CheckReport, output: str) -> None:

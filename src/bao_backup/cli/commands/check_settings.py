@@ -19,7 +19,7 @@ from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.cron import Schedule
-from bao_backup.executor.check import PreparedCheck, prepare_check
+from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.terminal.output import print_message
 
 

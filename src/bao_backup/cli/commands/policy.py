@@ -34,8 +34,8 @@ Examples:
     type=click.Choice([each.value for each in Purpose]),
     default=Purpose.BACKUP.value,
     show_default=True,
-    help="For a run (which also verifies and prunes), a restore, runs that only prune, copies in the second"
-    " target, or read-only use.",
+    help="For a run (which also verifies and prunes), a restore, runs that only prune, copies in the"
+    " secondary target, or read-only use.",
 )
 @click.option(
     "--issuer", metavar="URL", default="", help="Issuer of the pods' tokens, for roles that accept them."
@@ -66,10 +66,10 @@ def policy_command(
     output: str,
     **given: Any,
 ) -> None:
-    """Print the least rights that a cluster's runs need in the store and in OpenBao or Vault.
+    """Print least-privilege permissions for a cluster's runs, in the store and in OpenBao or Vault.
 
-    store: the rights in the target. server: the policy and the role in OpenBao. lifecycle: bucket rules that
-    match the retention policy. Without an argument, all three are printed.
+    store: the permissions in the target. server: the policy and the role in OpenBao. lifecycle: bucket rules
+    that match the retention policy. Without an argument, all three are printed.
 
     The command only prints. Read the script, complete it, and paste it. Restores have a role of their own
     (--for restore), so that backups cannot restore.

@@ -5,7 +5,6 @@ A failed line does not stop the later ones, unless they depend on it.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -18,12 +17,11 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import ServerClockError
 from bao_backup.core.errors.storage import StorageClockError
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.storage.settings import check_prefix
+from bao_backup.core.schedule.expiry import Credential, Expiry, is_due
 from bao_backup.core.text import age_in_words, duration_in_words, time_in_words
 from bao_backup.core.values import Value
 
 if TYPE_CHECKING:
-    # Every run loads this module, and none needs a schedule.
     from bao_backup.core.schedule.cron import Schedule
 
 #: A difference between clocks that is not an error, but needs attention.
@@ -38,16 +36,13 @@ DEAD_AFTER = timedelta(minutes=15)
 SLOTS_SHOWN = 5
 MOST_A_DAY = 24
 
-#: The content of a probe: an explanation for people who find one.
-PROBE = b"Written by bao-backup check, which removes it again. It may be deleted at any time.\n"
-
-_PROBE = re.compile(r"\.bao-backup-check-[0-9a-f]{8}(?:-stream)?")
-
 
 class LineState(StrEnum):
     """The state of a line."""
 
     PASSED = "Passed"
+    #: Backups work now, but somebody must act. It does not change the exit code.
+    WARNING = "Warning"
     FAILED = "Failed"
     #: The identity has no right to do or see it, and runs do not need it.
     NOT_PERMITTED = "NotPermitted"
@@ -75,6 +70,8 @@ class CheckReport(Value, frozen=True, kw_only=True):
     namespace: str
     name: str
     lines: tuple[CheckLine, ...]
+    #: When the credentials end, the earliest first.
+    expiries: tuple[Expiry, ...] = ()
 
     @property
     def failed(self) -> tuple[CheckLine, ...]:
@@ -93,6 +90,11 @@ class CheckReport(Value, frozen=True, kw_only=True):
 def passed(name: str, words: str, remedy: str = "") -> CheckLine:
     """A line that passed. With a `remedy`, it still needs attention."""
     return CheckLine(name=name, state=LineState.PASSED, words=words, remedy=remedy)
+
+
+def warned(name: str, words: str, remedy: str) -> CheckLine:
+    """A line for something that works now, and will end or go unnoticed unless somebody acts."""
+    return CheckLine(name=name, state=LineState.WARNING, words=words, remedy=remedy)
 
 
 def failed(name: str, error: BaoBackupError) -> CheckLine:
@@ -120,24 +122,6 @@ def skipped(name: str, words: str) -> CheckLine:
 def judge_copies(lines: Sequence[CheckLine]) -> CheckLine:
     """One line for the second target, from those of its own check: the first that failed, or its place."""
     return replace(next((line for line in lines if line.state is LineState.FAILED), lines[0]), name="copies")
-
-
-# --- probes ------------------------------------------------------------------------------------
-
-
-def probe_keys(prefix: str, number: int) -> tuple[str, str]:
-    """The keys of a check's two probes: a small object, and a streamed one.
-
-    Probes have other names than backups, so listings never confuse them. `number` has at most 32 bits.
-    """
-    key = f"{check_prefix(prefix)}/.bao-backup-check-{number:08x}"
-    return key, f"{key}-stream"
-
-
-def is_probe(key: str, prefix: str) -> bool:
-    """Whether this is the key of any check's probe directly in the folder `prefix`."""
-    folder, _, name = key.rpartition("/")
-    return folder == prefix and _PROBE.fullmatch(name) is not None
 
 
 # --- findings ----------------------------------------------------------------------------
@@ -171,6 +155,20 @@ def _judge_clock(
     return passed(name, words, remedy)
 
 
+def with_expiries(
+    lines: Sequence[CheckLine], expiries: Sequence[Expiry], schedule: Schedule | None, now: datetime
+) -> list[CheckLine]:
+    """The lines, with a warning for each credential that ends soon. That of a token is the login's line."""
+    judged = list(lines)
+    for expiry in (each for each in expiries if is_due(each, schedule, now)):
+        line = warned("expiry", f"{expiry.describe(now)}, {age_in_words(expiry.time, now)}", expiry.remedy)
+        if expiry.subject == Credential.TOKEN:
+            judged = [replace(line, name="login") if each.name == "login" else each for each in judged]
+        else:
+            judged.append(line)
+    return judged
+
+
 def judge_slots(schedule: Schedule | None, now: datetime, *, suspended: bool = False) -> CheckLine:
     """The times of the next backups."""
     if schedule is None:
@@ -198,7 +196,11 @@ def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> 
     bad = report.failed
     counts = ", ".join(
         f"{count} {words}"
-        for state, words in ((LineState.PASSED, "passed"), (LineState.NOT_PERMITTED, "not permitted"))
+        for state, words in (
+            (LineState.PASSED, "passed"),
+            (LineState.WARNING, "with a warning"),
+            (LineState.NOT_PERMITTED, "not permitted"),
+        )
         if (count := sum(line.state is state for line in report.lines))
     )
     return Result(
@@ -209,6 +211,7 @@ def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> 
         started=started,
         finished=finished,
         trigger=Trigger.MANUAL,
+        expiries=report.expiries,
     )
 
 

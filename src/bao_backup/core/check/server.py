@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import timedelta
 
-from bao_backup.core.check.report import CheckLine, not_permitted, passed
+from bao_backup.core.check.report import CheckLine, not_permitted, passed, warned
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
+from bao_backup.core.restore.receiver import reaches_leader
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.server.freshness import LeaderCheck
+from bao_backup.core.server.login import ALLOW_LOOKUP, END_UNKNOWN, LoginFacts
 from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.text import count_in_words, duration_in_words
 
@@ -22,11 +25,13 @@ LATE_ENTRIES = 1000
 
 def judge_token(facts: LoginFacts) -> CheckLine:
     """The line of a configured token: how long it will work."""
+    if facts.known is None:
+        return warned("login", END_UNKNOWN, ALLOW_LOOKUP)
     if not facts.known:
         return passed("login", "there is a token; the next line shows whether it is valid")
     if facts.uses_left is not None:
         words = f"the token has {count_in_words(facts.uses_left, 'use')} left"
-        return passed("login", words, f"each backup needs several; {_LASTING_LOGIN}")
+        return warned("login", words, f"each backup needs several; {_LASTING_LOGIN}")
     if facts.seconds_left is None:
         return passed("login", "the token does not expire")
     left = duration_in_words(timedelta(seconds=facts.seconds_left))
@@ -43,20 +48,24 @@ def judge_login(method: AuthMethod | None, address: str) -> CheckLine:
     return passed("login", words)
 
 
-def judge_rights(capabilities: Capabilities) -> CheckLine:
+def judge_rights(capabilities: Capabilities, leader_check: LeaderCheck) -> CheckLine:
     """The line of a login that can read snapshots: whether it has more rights than necessary.
 
     Args:
         capabilities: by path. None if the login may not ask for them.
+        leader_check: of the snapshot that it has read.
     """
     found = (capabilities or {}).get(SNAPSHOT_PATH, frozenset({"read"}))
     if found <= {"read"}:
-        return passed("snapshot", f"the login may read {SNAPSHOT_PATH}, and the server sends one")
+        return passed(
+            "snapshot",
+            f"the login may read {SNAPSHOT_PATH}, and the server sends one",
+            "; ".join(leader_check.warnings),
+        )
     more = ", ".join(sorted(found - {"read"}))
     words = f"the login may read {SNAPSHOT_PATH}, and more than a backup needs: {more}"
-    return passed(
-        "snapshot", words, "give runs a login of their own; bao-backup policy prints the least rights"
-    )
+    remedy = "give runs a login of their own; bao-backup policy prints least-privilege permissions"
+    return passed("snapshot", words, "; ".join((*leader_check.warnings, remedy)))
 
 
 def judge_seal(seal: Seal, keys: tuple[str, ...], *, whole: bool) -> CheckLine:
@@ -77,23 +86,32 @@ def judge_seal(seal: Seal, keys: tuple[str, ...], *, whole: bool) -> CheckLine:
     return passed("seal", words, remedy)
 
 
-def judge_nodes(nodes: Sequence[Node], members: Sequence[str] | None, leader: Leader) -> CheckLine:
+def judge_nodes(
+    nodes: Sequence[Node], members: Sequence[str] | None, leader: Leader, route: Route
+) -> CheckLine:
     """The line of the nodes. Backups only need the leader, so another broken node is not a failure.
 
     Args:
         nodes: the answers of the configured addresses.
         members: of the Raft cluster. None if the login may not ask for them.
         leader: the active node.
+        route: what its address is.
     """
     newest = max((node.applied_index for node in nodes), default=0)
     troubles = [trouble for node in nodes if (trouble := _trouble(node, newest))]
     words = f"{count_in_words(len(nodes), 'node')} asked, {leader.address} leads"
-    if members is not None and len(members) > len(nodes):
+    unnamed = members is not None and len(members) > len(nodes)
+    if members is not None and unnamed:
         words = f"{words}; the cluster has {len(members)}"
-        troubles.append(
-            "give the address of each node: else backups stop when its node stops, or when an address that "
-            "leads to several nodes leads to the wrong one"
+    words = f"{words}; that address is {route.describe()}"
+    if not reaches_leader(route, nodes, members):
+        own = f", {route.leader_address}" if route.leader_address else ""
+        unless = " (unless the cluster has only one node)" * (
+            members is None and route.balancing is Balancing.NONE
         )
+        troubles.append(f"backups work through it, but a restore needs the leader's own address{own}{unless}")
+    elif unnamed and route.balancing is Balancing.NONE:
+        troubles.append("give the address of each node: else backups stop when its node stops leading")
     return passed("nodes", words, "; ".join(troubles))
 
 

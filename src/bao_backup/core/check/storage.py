@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
+from itertools import chain
 
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.expiry import SPARE_PINS, expires, spares
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
-from bao_backup.core.check.report import CheckLine, failed, not_permitted, passed, skipped
+from bao_backup.core.check.report import CheckLine, failed, not_permitted, passed, skipped, warned
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.policies.lifecycle import CENTURY
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.storage.options import LockMode
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.core.values import Value
 
 #: The lines about facts, in order.
 FACTS = ("versioning", "lock", "lifecycle", "uploads", "encryption", "space")
 _DAY = 24 * 3600
+#: Backups up to this age should be readable at once.
+_RECENT_DAYS = 7
 #: The maximum number of days for each unit of a keep rule.
 _LENGTHS = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 31, "yearly": 366}
 
@@ -29,6 +36,8 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     retention: RetentionPolicy | None = None
     #: The days for which each object is locked. 0: no lock.
     lock_days: int = 0
+    #: Whether the target says that the bucket's default locks objects.
+    locked_by_default: bool = False
     #: The requested encryption of uploads. Empty: the store's default.
     encryption: str = ""
     #: A backup that was stored in the folder. Empty: none is known.
@@ -37,13 +46,17 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     deadline_seconds: float = 0
     #: The size of the largest backup in bytes. 0: there is none.
     largest: int = 0
+    #: The backups that are pinned now.
+    pinned: tuple[StoredBackup, ...] = ()
+    #: Whether the store told the lock of a new object. None: no object was written.
+    lock_seen: bool | None = None
 
 
 def judge_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
     """A line for each fact."""
     return (
         _versioning(facts, expected),
-        _lock(facts, expected),
+        _unknown_lock(facts, expected) or _lock(facts, expected),
         _lifecycle(facts, expected),
         _uploads(facts, expected),
         _encryption(facts, expected),
@@ -74,6 +87,21 @@ def _versioning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     return passed(name, stays, remedy)
 
 
+def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
+    """A warning if runs do not know the locks that the bucket sets by default."""
+    if expected.lock_days:
+        return None
+    if expected.locked_by_default and expected.lock_seen is False:
+        remedy = "give the bucket a default retention, and the identity the right s3:GetObjectRetention"
+        return warned("lock", "s3.objectLock is set, but the probe has no known lock", remedy)
+    # Only S3's locks have a mode. Other stores refuse to delete a locked object.
+    hides = facts.lock_default.startswith(tuple(LockMode))
+    if hides and not expected.locked_by_default and drops(expected.retention):
+        words = f"the store locks each object ({facts.lock_default}), and retention hides locked backups"
+        return warned("lock", words, "set spec.backup.target.s3.objectLock: true")
+    return None
+
+
 def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lock"
     if isinstance(facts.lock, UnknownFact):
@@ -83,14 +111,14 @@ def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
         return not_permitted(name, line.words, "the first backup shows whether objectLock works there")
     if not facts.lock:
         if not expected.lock_days:
-            return passed(name, "off: anybody with the right to delete can delete backups")
+            return passed(name, "off: anybody with permission to delete can delete backups")
         why = f"objectLock asks for {count_in_words(expected.lock_days, 'day')}, and the store locks nothing"
         hint = "make a bucket with object lock, or take objectLock out of spec.backup.target"
         return failed(name, StorageError("look at the store's object lock", why, hint=hint))
     by_itself = f"; by itself the store locks each object: {facts.lock_default}" if facts.lock_default else ""
     if expected.lock_days:
         asked = f"on, and each backup is locked for {count_in_words(expected.lock_days, 'day')}"
-        return passed(name, f"{asked}{by_itself}; the right to lock is shown by the first backup")
+        return passed(name, f"{asked}{by_itself}; the permission to lock is shown by the first backup")
     return passed(name, f"on{by_itself or ', and nothing asks for it'}")
 
 
@@ -98,26 +126,33 @@ def _lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lifecycle"
     if isinstance(facts.lifecycle, UnknownFact):
         return _unseen(name, "its rules for old objects", facts.lifecycle)
-    concerned = [rule for rule in facts.lifecycle if _concerns(rule, f"{expected.prefix}/")]
+    concerned = [rule for rule in facts.lifecycle if rule.concerns(f"{expected.prefix}/")]
     if not concerned:
         return passed(name, "no rule of the store removes backups")
-    told = ", ".join(_describe(rule) for rule in concerned)
-    early = [words for rule in concerned for words in _too_early(rule, expected)]
+    told = ", ".join(rule.words for rule in concerned)
+    if danger := next(_dangers(concerned, expected), None):
+        return warned(name, f"{told}: {danger[0]}", danger[1])
+    early = {rule: words for rule in concerned if (words := _too_early(rule, expected))}
     if not early:
         return passed(name, f"{told}: not before the retention does")
     remedy = "let the rule act later than the retention, or remove it: it may delete the last good backup"
-    return passed(name, f"{told}, and {'; '.join(early)}", remedy)
+    if all(rule.archive for rule in early):
+        remedy = "an archived backup must be thawed before a restore; keep the receipts (.json) readable"
+    return passed(name, f"{told}, and {'; '.join(dict.fromkeys(chain(*early.values())))}", remedy)
 
 
-def _describe(rule: ExpiryRule) -> str:
-    named = f"the rule {rule.id}" if rule.id else "a rule"
-    some = " some" if rule.conditional else ""
-    return f"{named} removes{some} objects after {count_in_words(rule.days, 'day')}"
-
-
-def _concerns(rule: ExpiryRule, beginning: str) -> bool:
-    """Whether the rule may concern objects with this prefix."""
-    return beginning.startswith(rule.prefix) or rule.prefix.startswith(beginning)
+def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
+    """What the rules do to the newest backups and to pinned ones, each with its remedy."""
+    for rule in rules:
+        if rule.date:
+            yield "the age of a backup does not protect it", "give the rule a number of days instead"
+        elif rule.archive and rule.days < _RECENT_DAYS:
+            hours = "a restore of a recent backup has to wait for hours"
+            yield hours, f"let the rule archive after {_RECENT_DAYS} days or later"
+        for backup in expected.pinned:
+            until = backup.pinned_until
+            if until is not None and expires(rule, backup, until) and not spares(rule, until):
+                yield f"the pin of {backup.key} does not protect it", SPARE_PINS
 
 
 def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
@@ -128,7 +163,7 @@ def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
         classes.append((f" of the class {PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", retention.pre_upgrade))
     found: list[str] = []
     for whose, beginning, policy in classes:
-        if not _concerns(rule, f"{expected.prefix}/{beginning}"):
+        if not rule.concerns(f"{expected.prefix}/{beginning}"):
             continue
         kept = kept_days(policy)
         if kept is None:
@@ -152,7 +187,7 @@ def _uploads(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "uploads"
     if isinstance(facts.abandoned, UnknownFact):
         return _unseen(name, "its rules for unfinished uploads", facts.abandoned)
-    concerned = [rule.days for rule in facts.abandoned if _concerns(rule, f"{expected.prefix}/")]
+    concerned = [rule.days for rule in facts.abandoned if rule.concerns(f"{expected.prefix}/")]
     if not concerned:
         return passed(name, "no rule removes unfinished uploads: each run removes those of its own cluster")
     days = min(concerned)

@@ -14,6 +14,7 @@ from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, comm
 from bao_backup.core.policies.expiry import JSON, Expiry
 from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, Purpose, needed
 from bao_backup.core.policies.stores import StorePolicies
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 
 ROLE = "store-role.json"
 CONDITION = "store-condition.txt"
@@ -66,7 +67,7 @@ def written_condition(request: PolicyRequest) -> str:
 def _role_step(request: PolicyRequest) -> PolicyStep:
     create = command("az", "role", "definition", "create", "--role-definition", f"@{ROLE}")
     return PolicyStep(
-        why="The role. If you may not create roles, use Storage Blob Data Contributor. It has more rights.",
+        why="The role. If you may not create roles, use Storage Blob Data Contributor. It allows more.",
         files=(File(name=ROLE, content=role(request)),),
         commands=(create,),
     )
@@ -113,26 +114,25 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "give each its own container."
         ),
         (
-            "No role limits an account key: it may do everything. A signature has its own rights: racwl, "
-            "with retention racwdl."
+            "No role limits an account key: it may do everything. A signature has its own permissions: "
+            "racwl, with retention racwdl."
         ),
     ]
     if request.purpose is Purpose.RESTORE:
         found.append("The write right is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:
         found.append(
-            "The condition limits the right to write to the receipts of backups that the store did not "
+            "The condition limits the permission to write to the receipts of backups that the store did not "
             "delete, and to a small object that shows the store's clock."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append(
-            "The rights to write and delete are for receipts. Remove them to only list, show and download."
-        )
+        found.append("Write and delete are for receipts. Remove them to only list, show and download.")
     return tuple(found)
 
 
 def azure_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> dict[str, Any]:
     """The management policy of a storage account. Its prefixes begin with the container."""
+    tag = {"name": EXPIRY_TAG, "op": "==", "value": EXPIRES}
     return {
         "rules": [
             {
@@ -144,6 +144,7 @@ def azure_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> dict[st
                     "filters": {
                         "blobTypes": ["blockBlob"],
                         "prefixMatch": [f"{request.target.bucket}/{expiry.prefix}"],
+                        **({"blobIndexMatch": [tag]} if expiry.tagged else {}),
                     },
                 },
             }

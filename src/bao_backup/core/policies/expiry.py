@@ -14,3 +14,5 @@ class Expiry(Value, frozen=True, kw_only=True):
     id: str
     prefix: str
     days: int
+    #: Only objects with `EXPIRY_TAG`, so that pinned backups stay.
+    tagged: bool = False

@@ -6,7 +6,7 @@ from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, command
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.stores import StorePolicies
 
-#: The system user that docs/embedded.md creates.
+#: The system user that docs/start/embedded.md creates.
 USER = "bao-backup"
 #: The user and group of pods.
 POD_USER = 1000
@@ -29,7 +29,10 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     ]
     if request.purpose is Purpose.VERIFY:
         notes.append("verify only writes receipts and results if it runs as that user.")
-    why = "The folder belongs to the user who makes backups. Nobody else may write there."
+    why = (
+        f"The folder belongs to the user who makes backups: here {USER}, the user of the service. Skip this "
+        "if you make them yourself. Nobody else may write there."
+    )
     return PolicyBundle(
         subject="store",
         about=f"the folder {request.target.path} of {request.where}",

@@ -141,9 +141,9 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = [
         (
-            "Conditions need uniform bucket-level access. The right to list shows the names in the whole "
-            "bucket, because Google checks it at the bucket. To prevent that, give each cluster its own "
-            "bucket."
+            "Conditions need uniform bucket-level access. The permission to list shows the names in the "
+            "whole bucket, because Google checks it at the bucket. To prevent that, give each cluster "
+            "its own bucket."
         ),
     ]
     if request.target.kms_key:
@@ -166,9 +166,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "compare the clocks."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append(
-            "The rights to create and delete are for receipts. Remove them to only list, show and download."
-        )
+        found.append("Create and delete are for receipts. Remove them to only list, show and download.")
     return tuple(found)
 
 

@@ -16,6 +16,7 @@ from bao_backup.core.policies.expiry import Expiry
 from bao_backup.core.policies.request import PolicyRequest
 from bao_backup.core.policies.stores import load_policies
 from bao_backup.core.schedule.duration import format_duration
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 
 #: The names of ordinary backups begin with one of these until the year 2099.
 CENTURY = "20"
@@ -53,6 +54,7 @@ def plan(request: PolicyRequest) -> tuple[tuple[Expiry, ...], tuple[str, ...]]:
                     id=f"bao-backup-{request.namespace}-{request.name}{suffix}"[:255],
                     prefix=prefix,
                     days=days,
+                    tagged=request.target.tags.get(EXPIRY_TAG) == EXPIRES,
                 )
             )
         unsaid += _unsaid(policy, whose)
@@ -88,6 +90,7 @@ def _notes(
             "WARNING: a rule may delete the last good backups, if backups fail for as long as maxAge. The "
             "retention of bao-backup never does. Prefer it, and let rules expire objects later."
         )
+        yield _about_pins(request, tagged=expiries[0].tagged)
         yield (
             "If the bucket keeps versions, expired objects stay as old versions. Another rule must delete "
             "those."
@@ -96,3 +99,20 @@ def _notes(
         yield "The uploads of killed runs are invisible, and the store removes them after a week."
     elif not steps:
         yield "There is nothing to configure."
+
+
+def _about_pins(request: PolicyRequest, *, tagged: bool) -> str:
+    if tagged:
+        return (
+            f"The rule spares pinned backups: bao-backup pin changes their tag {EXPIRY_TAG}, and needs the "
+            "permissions to read and write tags. Backups from before you set the tag do not expire."
+        )
+    if "tags" in request.target.provider.facts.lacks:
+        return (
+            "WARNING: the rule also deletes backups that are pinned with --until. Without an end, bao-backup "
+            "pin sets a temporary hold, which the rule respects. That needs the right storage.objects.update."
+        )
+    return (
+        f'WARNING: the rule also deletes pinned backups. To spare them, add {EXPIRY_TAG}: "{EXPIRES}" to '
+        "spec.backup.target.tags, and print the policies again."
+    )

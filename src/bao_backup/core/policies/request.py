@@ -47,6 +47,8 @@ class Operation(Enum):
     DELETE = auto()
     TAG = auto()
     LOCK = auto()
+    #: Reading the lock of an object: for its receipt, and before its deletion.
+    READ_LOCK = auto()
 
 
 #: Permission of a provider -> the operations that need it, in the order of printing.
@@ -61,6 +63,8 @@ class Operations(NamedTuple):
     #: Also on those with these names below the prefix.
     named: AbstractSet[Operation] = frozenset()
     names: tuple[str, ...] = ()
+    #: Names that may be deleted, where a provider can limit that right to them. Runs only warn without it.
+    marks: tuple[str, ...] = ()
 
     @property
     def all(self) -> AbstractSet[Operation]:
@@ -139,17 +143,21 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         options = {Operation.TAG} if self.target.tags else set()
         options |= {Operation.LOCK} if self.target.object_lock else set()
         write = {Operation.WRITE, *options}
+        locked = self.target.object_lock or (self.target.s3 and self.target.s3.object_lock)
+        read = {Operation.READ, Operation.READ_LOCK} if locked else {Operation.READ}
         if self.purpose is Purpose.VERIFY:
             # Receipts and attestations.
             return Operations({Operation.READ}, {Operation.DELETE, *write}, ("*.snap*.json",))
         if self.purpose is Purpose.PRUNE:
             # A small object shows the store's clock. A backup that stays after all gets its receipt back.
             names = ("*.snap.json", ".bao-backup-check-*")
-            return Operations({Operation.READ, Operation.DELETE}, write, names)
+            return Operations({*read, Operation.DELETE}, write, names)
         # A restore reads the backup, and writes a safety backup like any run. A copy replaces a damaged one.
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
         drops = {Operation.DELETE} if self.drops else set()
-        return Operations({Operation.UPLOAD, Operation.READ, *replaces, *drops, *write})
+        # A copy repeats `accept` and `unpin`.
+        marks = ("*.snap.pinned-*.json", "*.snap.shrunk-*.json") if self.purpose is Purpose.COPY else ()
+        return Operations({Operation.UPLOAD, *read, *replaces, *drops, *write}, marks=marks)
 
     @property
     def where(self) -> str:

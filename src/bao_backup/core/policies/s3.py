@@ -8,10 +8,18 @@ from __future__ import annotations
 
 from typing import Any
 
+from bao_backup.core.documents.provider_options import Encryption
 from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.s3_lifecycle import s3_lifecycle
-from bao_backup.core.policies.s3_policy import VERSION, aws_policy, is_amazon, minio_policy, partition
+from bao_backup.core.policies.s3_policy import (
+    VERSION,
+    aws_policy,
+    is_amazon,
+    minio_policy,
+    partition,
+    role_arn,
+)
 from bao_backup.core.policies.stores import StorePolicies
 
 #: The audience of a pod's token for AWS.
@@ -57,7 +65,7 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
             *("--policy-name", request.label, "--policy-document", f"file://{POLICY}"),
         )
         return (PolicyStep(why="What the user with the keys may do.", files=(policy,), commands=(attach,)),)
-    role = request.target.role_arn.rpartition("/")[2] or "<ROLE>"
+    role = role_arn(request).rpartition("/")[2] or "<ROLE>"
     attach = command(
         *("aws", "iam", "put-role-policy", "--role-name", role),
         *("--policy-name", request.label, "--policy-document", f"file://{POLICY}"),
@@ -69,10 +77,10 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
-    by_web = bool(request.target.role_arn)
+    by_web = bool(role_arn(request))
     trust = web_identity_trust(request) if by_web else pod_identity_trust(request)
     # arn:aws:iam::ACCOUNT:role/PATH/NAME
-    path = request.target.role_arn.partition(":role/")[2].rpartition("/")[0]
+    path = role_arn(request).partition(":role/")[2].rpartition("/")[0]
     create = command(
         *("aws", "iam", "create-role", "--role-name", role, *(("--path", f"/{path}/") if path else ())),
         *("--assume-role-policy-document", f"file://{TRUST}"),
@@ -121,24 +129,29 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         )
     if request.purpose is Purpose.RESTORE:
         found.append(
-            "The rights to write are for the safety backup. With safetyBackup: false, s3:GetObject and "
+            "The permissions to write are for the safety backup. With safetyBackup: false, s3:GetObject and "
             "s3:ListBucket are enough."
         )
     if request.purpose is Purpose.VERIFY:
         found.append(
-            "The rights to write and delete are for small objects beside the backups: verify writes missing "
-            "receipts and its results. Remove the statement Receipts to only list, show and download."
+            "The permissions to write and delete are for small objects beside the backups: verify writes "
+            "missing receipts and its results. Remove the statement Receipts to only list, show and download."
         )
     if request.purpose is Purpose.PRUNE:
         found.append(
-            "The right to write is for small objects: one shows the store's clock, the others are the "
+            "The permission to write is for small objects: one shows the store's clock, the others are the "
             "receipts of backups that the store did not delete."
         )
-    by_place = not request.target.role_arn and not request.keys and request.purpose is not Purpose.VERIFY
+    by_place = not role_arn(request) and not request.keys and request.purpose is not Purpose.VERIFY
     if is_amazon(request) and by_place:
         found.append("The role of a machine or an ECS task needs the same policy, but another trust policy.")
     if request.target.kms_key and is_amazon(request):
         found.append("The key's own policy must allow access by IAM policies, or name the role.")
+    elif is_amazon(request) and not (request.target.s3 and request.target.s3.sse is Encryption.AES256):
+        found.append(
+            "If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and "
+            "kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them."
+        )
     if not is_amazon(request):
         found.append(
             "The commands are for MinIO. Other stores with IAM policies accept the same document, see their "
@@ -156,7 +169,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
 
 
 def _account(request: PolicyRequest) -> str:
-    parts = request.target.role_arn.split(":")
+    parts = role_arn(request).split(":")
     return parts[4] if len(parts) > 5 and parts[4] else "<ACCOUNT>"
 
 

@@ -13,6 +13,7 @@ from bao_backup.core.policies.bundle import File, PolicyStep, command
 from bao_backup.core.policies.expiry import JSON, Expiry
 from bao_backup.core.policies.request import PolicyRequest
 from bao_backup.core.policies.s3_policy import is_amazon
+from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 
 XML = "lifecycle.xml"
 _DAY = 24 * 3600
@@ -25,7 +26,7 @@ def s3_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> list[dict[
         {
             "ID": expiry.id,
             "Status": "Enabled",
-            "Filter": {"Prefix": expiry.prefix},
+            "Filter": _filter(expiry),
             "Expiration": {"Days": expiry.days},
         }
         for expiry in expiries
@@ -40,6 +41,12 @@ def s3_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> list[dict[
             }
         )
     return rules
+
+
+def _filter(expiry: Expiry) -> dict[str, Any]:
+    if not expiry.tagged:
+        return {"Prefix": expiry.prefix}
+    return {"And": {"Prefix": expiry.prefix, "Tags": [{"Key": EXPIRY_TAG, "Value": EXPIRES}]}}
 
 
 def s3_xml(rules: list[dict[str, Any]]) -> str:
@@ -81,6 +88,8 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[
 
 
 def _element(name: str, value: Any) -> str:
+    if isinstance(value, list):  # XML repeats the element, under its singular name
+        return "".join(_element(name.removesuffix("s"), each) for each in value)
     if isinstance(value, dict):
         inner = "".join(_element(*each) for each in value.items())
         return f"<{name}>{inner}</{name}>"

@@ -13,13 +13,23 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, needed
+from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 
 VERSION = "2012-10-17"
+#: With this annotation of a ServiceAccount, EKS gives its pods a token for the role.
+IRSA = "eks.amazonaws.com/role-arn"
+#: The beginning of a region's name -> its partition, and the domain of that.
+_PARTITIONS = {
+    "cn-": ("aws-cn", "amazonaws.com.cn"),
+    "eusc-": ("aws-eusc", "amazonaws.eu"),
+    "us-gov-": ("aws-us-gov", "amazonaws.com"),
+    "": ("aws", "amazonaws.com"),
+}
 #: What a policy can hold (IAM API Reference, the pattern of PolicyDocument), and how it writes
 #: characters that mean something to it (IAM User Guide, "IAM policy elements: variables").
 _BEYOND = re.compile(r"[^\x20-\xff]")
 _SPECIAL = re.compile(r"[*?$]")
-#: The actions on single objects. Reading a lock is needed for buckets with a longer lock of their own.
+#: The actions on single objects. Who locks must read locks, too: the bucket's own may be longer.
 _ACTIONS: Permissions = {
     "s3:PutObject": {Operation.UPLOAD, Operation.WRITE},
     "s3:GetObject": {Operation.READ},
@@ -28,7 +38,8 @@ _ACTIONS: Permissions = {
     "s3:ListMultipartUploadParts": {Operation.UPLOAD},
     "s3:PutObjectTagging": {Operation.TAG},
     "s3:PutObjectRetention": {Operation.LOCK},
-    "s3:GetObjectRetention": {Operation.LOCK},
+    "s3:GetObjectRetention": {Operation.LOCK, Operation.READ_LOCK},
+    "s3:GetObjectLegalHold": {Operation.READ_LOCK},
 }
 
 Statement = dict[str, Any]
@@ -37,17 +48,25 @@ Statement = dict[str, Any]
 def is_amazon(request: PolicyRequest) -> bool:
     """Whether the target is Amazon S3, and not another store with the S3 API."""
     host = urlsplit(request.target.endpoint).hostname or ""
-    return not host or host.endswith((".amazonaws.com", ".amazonaws.com.cn"))
+    return not host or host.endswith(tuple(f".{domain}" for _, domain in _PARTITIONS.values()))
+
+
+def role_arn(request: PolicyRequest) -> str:
+    """The role that runs assume by web identity: the target's, or that of IRSA's annotation. May be empty."""
+    return request.target.role_arn or request.annotations.get(IRSA, "")
 
 
 def partition(request: PolicyRequest) -> str:
     """The first part of ARNs, from the role if there is one, or else from the region."""
-    parts = request.target.role_arn.split(":")
+    parts = role_arn(request).split(":")
     if len(parts) > 2 and parts[0] == "arn" and parts[1].startswith("aws"):
         return parts[1]
-    if request.target.region.startswith("cn-"):
-        return "aws-cn"
-    return "aws-us-gov" if request.target.region.startswith("us-gov-") else "aws"
+    return partition_of(request.target.region)[0]
+
+
+def partition_of(region: str) -> tuple[str, str]:
+    """The name and the domain of the region's partition."""
+    return next(found for beginning, found in _PARTITIONS.items() if region.startswith(beginning))
 
 
 def aws_policy(request: PolicyRequest) -> dict[str, Any]:
@@ -79,6 +98,9 @@ def _statements(
     if operations.named:
         named = [f"{bucket}/{prefix}/{each}" for each in operations.names]
         found.append(_allow("Receipts", needed(actions, operations.named), *named))
+    if operations.marks:
+        marks = [f"{bucket}/{prefix}/{each}" for each in operations.marks]
+        found.append(_allow("Holds", needed(actions, {Operation.DELETE}), *marks))
     listing = _allow("List", ["s3:ListBucket"], bucket)
     # Amazon also requires this right, with the key as the prefix, to report a missing key.
     listing["Condition"] = {"StringLike": {"s3:prefix": [f"{prefix}/*"]}}
@@ -94,10 +116,10 @@ def _encryption(request: PolicyRequest) -> Iterable[Statement]:
     key = request.target.kms_key
     if not key:
         return
-    region, domain = request.target.region or "*", "amazonaws.com"
-    if partition(request) == "aws-cn":
-        domain = "amazonaws.com.cn"
-    condition: dict[str, Any] = {"StringLike": {"kms:ViaService": f"s3.{region}.{domain}"}}
+    # The default region may give way to that of the credentials.
+    region = "*" if request.target.region in {"", DEFAULT_REGION} else request.target.region
+    # The name has this ending in every partition, unlike the endpoint.
+    condition: dict[str, Any] = {"StringLike": {"kms:ViaService": f"s3.{region}.amazonaws.com"}}
     resource = f"arn:{partition(request)}:kms:{region}:*:key/{key}"
     if key.startswith("arn:") and ":alias/" not in key:
         resource = key

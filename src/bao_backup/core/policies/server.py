@@ -26,10 +26,10 @@ _WHY = {
     SNAPSHOT: "A snapshot of the whole cluster: read to back up, update to restore.",
     FORCE: "A restore with other unseal keys, with force: true.",
     REVOKE: "Revokes the token at the end.",
-    LOOKUP: "Checks whether the token is still valid: after a restore it may be unknown.",
+    LOOKUP: "Reads when the token expires, and whether it is still valid after a restore.",
     MARKER: "Writes a marker that only other data lacks: it shows whether a restore happened.",
     MEMBERS: "Reads the number of nodes, to show what is overwritten.",
-    CAPABILITIES: "Reads the rights of the token before anything begins.",
+    CAPABILITIES: "Reads the permissions of the token before anything begins.",
 }
 
 
@@ -66,6 +66,8 @@ def rules(request: PolicyRequest) -> dict[str, tuple[str, ...]]:
         found[MEMBERS] = ("read",)
     if request.auth is None or request.auth.method is not AuthMethod.TOKEN:
         found[REVOKE] = ("update",)
+    else:
+        found[LOOKUP] = ("read",)
     found[CAPABILITIES] = ("update",)
     return found
 
@@ -82,8 +84,8 @@ def to_hcl(rules_: Mapping[str, Sequence[str]]) -> str:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = [
         (
-            "Run this in the root namespace, with the right to write policies and roles. With Vault, write "
-            "vault instead of bao."
+            "Run this in the root namespace, with permission to write policies and roles. With Vault, "
+            "write vault instead of bao."
         ),
         (
             "The policy default is not needed: this policy contains the needed parts of it, and tokens are "
@@ -93,7 +95,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     ]
     if request.purpose is Purpose.RESTORE:
         found.append(
-            "The right to read is for the safety backup, and to compare the server with the backup "
+            "The permission to read is for the safety backup, and to compare the server with the backup "
             "afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody "
             "permanently: anyone who can restore can replace every policy of the server."
         )
@@ -102,5 +104,5 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     if request.auth is None:
         found.append("The document names no login, so no role is printed.")
     elif request.auth.method is AuthMethod.TOKEN:
-        found.append("A configured token is never revoked, so it needs no right for that.")
+        found.append("A configured token is never revoked, so it needs no permission for that.")
     return tuple(found)

@@ -7,6 +7,7 @@ import math
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.policies.bundle import PolicyStep, command
 from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest
+from bao_backup.core.policies.s3_policy import partition_of, role_arn
 from bao_backup.core.server.auth_methods import AuthMethod
 
 #: The lifetime of a token that somebody must replace by hand: 32 days, the default maximum.
@@ -124,12 +125,12 @@ def _cert(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, 
 def _aws(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     settings = [f"iam_server_id_header_value={auth.audience}"] if auth.audience else []
     if auth.region:
-        domain = "amazonaws.com.cn" if auth.region.startswith("cn-") else "amazonaws.com"
+        _, domain = partition_of(auth.region)
         settings += [f"sts_region={auth.region}", f"sts_endpoint=https://sts.{auth.region}.{domain}"]
     config = [command("bao", "write", f"auth/{auth.mount}/config/client", *settings)] if settings else []
     role = command(
         *("bao", "write", f"auth/{auth.mount}/role/{auth.role or policy}", "auth_type=iam"),
-        f"bound_iam_principal_arn={request.target.role_arn or '<ROLE_ARN>'}",
+        f"bound_iam_principal_arn={role_arn(request) or '<ROLE_ARN>'}",
         *_token_parameters(request, policy),
     )
     why = (
@@ -163,14 +164,15 @@ def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
     return _mount(auth), PolicyStep(why=why, commands=(role,))
 
 
-def _token(_: PolicyRequest, __: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _token(_: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     create = command(
         *("bao", "token", "create", "-orphan", "-no-default-policy", f"-policy={policy}"),
         *(f"-ttl={_TOKEN_TTL}", "-field=token"),
     )
     why = (
-        "A token, as the file of the run's Secret. Remove it afterwards. It expires after 32 days, and "
-        "nothing renews it: prefer another login method."
+        f"A token. Move the file into the run's Secret: on a machine, to secrets/{auth.secret or 'NAME'}/. "
+        "The token expires after 32 days, and nothing renews it. Runs warn 14 days before, but "
+        "another login method is better."
     )
     return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
 

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bao_backup.core.check.report import CheckLine, CheckReport, judge_copies, judge_slots
+from bao_backup.core.check.report import CheckLine, CheckReport, judge_copies, judge_slots, with_expiries
 from bao_backup.core.check.storage import StoreExpectations
 from bao_backup.core.schedule.cron import Schedule
+from bao_backup.core.schedule.expiry import Expiry, earliest_first
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.values import Value
 from bao_backup.flows.check.lines import CheckLines
@@ -34,6 +35,8 @@ class CheckOrder(Value, frozen=True, kw_only=True):
     #: None: unknown.
     schedule: Schedule | None = None
     suspended: bool = False
+    #: When the store's credentials and the signing key end.
+    expiries: tuple[Expiry, ...] = ()
 
 
 class CheckFlow:
@@ -72,9 +75,10 @@ class CheckFlow:
     @property
     def report(self) -> CheckReport:
         """The lines so far."""
-        return CheckReport(
-            namespace=self._order.namespace, name=self._order.name, lines=tuple(self._lines.all)
-        )
+        order = self._order
+        expiries = earliest_first(self._server.expiries + order.expiries)
+        lines = with_expiries(self._lines.all, expiries, order.schedule, self._context.clock.now())
+        return CheckReport(namespace=order.namespace, name=order.name, lines=tuple(lines), expiries=expiries)
 
     def run(self) -> CheckReport:
         """Try everything. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""

@@ -20,7 +20,9 @@ from bao_backup.core.errors.server import LeaderError, LeaderLostError, UnknownT
 from bao_backup.core.errors.verification import ArchiveTruncatedError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH
 from bao_backup.core.schedule.clocks import clock_offset
+from bao_backup.core.schedule.expiry import Expiry
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.flows.check.lines import CheckLines
@@ -44,6 +46,7 @@ class SnapshotBeginning(NamedTuple):
     seal_keys: tuple[str, ...]
     #: Whether the whole snapshot was read.
     whole: bool
+    leader_check: LeaderCheck
 
 
 class ServerCheck:
@@ -63,6 +66,8 @@ class ServerCheck:
         self._leader_wait = leader_wait
         self._method = method
         self._context = context
+        #: When its certificates and its token end, after `run`.
+        self.expiries: tuple[Expiry, ...] = ()
 
     def run(self) -> None:
         """Add all of its lines. Raises InterruptedRunError."""
@@ -86,6 +91,7 @@ class ServerCheck:
         ((bao, leader),) = found
         self._lines.attempt("serverClock", lambda: self._compare_clocks(bao, leader))
         self._try_login(bao, leader)
+        self.expiries = bao.lifetimes().expiries
 
     def _find_leader(self, bao: Bao) -> Leader:
         return wait_for_leader(
@@ -108,12 +114,14 @@ class ServerCheck:
 
         if self._lines.attempt("login", login) is not None:
             self._lines.skip(("snapshot", "seal"), "needs the login")
-            self._lines.attempt("nodes", lambda: judge_nodes(bao.nodes(), None, leader))
+            self._lines.attempt("nodes", lambda: judge_nodes(bao.nodes(), None, leader, bao.route(leader)))
             self._lines.skip(("revoke",), "needs the login")
             return
         try:
             self._try_snapshot(bao, leader)
-            self._lines.attempt("nodes", lambda: judge_nodes(bao.nodes(), _members(bao, leader), leader))
+            self._lines.attempt(
+                "nodes", lambda: judge_nodes(bao.nodes(), _members(bao, leader), leader, bao.route(leader))
+            )
         finally:
             self._lines.add(self._revoke(bao, leader))
 
@@ -123,7 +131,7 @@ class ServerCheck:
 
         def begin() -> CheckLine:
             found.append(self._read_beginning(bao, leader))
-            return judge_rights(bao.capabilities(leader, [SNAPSHOT_PATH]))
+            return judge_rights(bao.capabilities(leader, [SNAPSHOT_PATH]), found[0].leader_check)
 
         def name_seal() -> CheckLine:
             return judge_seal(bao.seal(leader), found[0].seal_keys, whole=found[0].whole)
@@ -152,9 +160,11 @@ class ServerCheck:
                 cancellation.raise_if_cancelled()
                 reader.feed(chunk)
                 if reader.size >= ENOUGH:
-                    return SnapshotBeginning(reader.seal_keys, whole=False)
+                    return SnapshotBeginning(reader.seal_keys, whole=False, leader_check=stream.leader_check)
         try:
-            return SnapshotBeginning(reader.finish().inventory.seal_keys, whole=True)
+            return SnapshotBeginning(
+                reader.finish().inventory.seal_keys, whole=True, leader_check=stream.leader_check
+            )
         except ArchiveTruncatedError as error:
             raise explain_early_end(error, bao, leader) from error
 

@@ -11,14 +11,11 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.check.report import (
     DEAD_AFTER,
-    PROBE,
     CheckLine,
     failed,
-    is_probe,
     judge_store_clock,
     not_permitted,
     passed,
-    probe_keys,
 )
 from bao_backup.core.check.storage import FACTS, StoreExpectations, drops, judge_facts
 from bao_backup.core.errors.base import BaoBackupError
@@ -33,6 +30,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.schedule.clocks import clock_offset
 from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.probes import PROBE, is_probe, probe_keys
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.backup.first_run import creates_once, missing
 from bao_backup.flows.backup.receipts import check_deleted
@@ -45,7 +43,10 @@ RECEIPTS_READ = 5
 #: The lines that need the probe, and all lines, in order.
 OF_PROBE = ("createOnly", "stream", "describe", "read")
 NAMES = ("write", *OF_PROBE, "list", "delete", "storeClock", *FACTS)
-_LIMIT = "two starts of one run at the same moment could replace each other's receipt; see docs/stores.md"
+_LIMIT = (
+    "two starts of one run at the same moment could replace each other's receipt;"
+    " see docs/reference/stores.md"
+)
 _READ_BACK = "each backup is read back after its upload, which takes time and traffic"
 #: After one of these errors, the store responds, so other tests continue.
 _ANSWERS = (StorageDeniedError, StorageFullError, StorageKeyError)
@@ -137,11 +138,12 @@ class StoreCheck:
         before = self._clock.now()
         self._there.append(self._key)  # before the request, because its answer may be lost
         try:
-            store.create(self._key, PROBE)
+            probe = store.create(self._key, PROBE)
         except StorageDeniedError:
             self._there.remove(self._key)
             raise
         self._sent.append(self._key)
+        self._expected = replace(self._expected, lock_seen=probe.locked_until is not None)
         self._written = before, self._clock.now()
         return passed("write", f"a probe in {store.location}/{self._expected.prefix}")
 
@@ -190,7 +192,9 @@ class StoreCheck:
         if self._expected.earlier and not backups:
             raise missing(store, prefix, self._expected.earlier)
         largest = max((backup.size for backup in backups), default=0)
-        self._expected = replace(self._expected, largest=largest)
+        now = self._clock.now()
+        pinned = tuple(backup for backup in backups if backup.pinned_until and backup.pinned_until > now)
+        self._expected = replace(self._expected, largest=largest, pinned=pinned)
         self._check_missing_object(store)
         swept = self._sweep(store, found)
         left = f"; {count_in_words(swept, 'probe')} of killed checks removed" if swept else ""

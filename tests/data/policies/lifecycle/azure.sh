@@ -1,6 +1,8 @@
 # lifecycle: openbao/prod, for backup
 # - WARNING: a rule may delete the last good backups, if backups fail for as long as maxAge. The
 #   retention of bao-backup never does. Prefer it, and let rules expire objects later.
+# - WARNING: the rule also deletes pinned backups. To spare them, add bao-backup-expires: "true" to
+#   spec.backup.target.tags, and print the policies again.
 # - If the bucket keeps versions, expired objects stay as old versions. Another rule must delete
 #   those.
 # - The uploads of killed runs are invisible, and the store removes them after a week.

@@ -1,10 +1,10 @@
 # server: openbao/prod, for restore
-# - Run this in the root namespace, with the right to write policies and roles. With Vault, write
+# - Run this in the root namespace, with permission to write policies and roles. With Vault, write
 #   vault instead of bao.
 # - The policy default is not needed: this policy contains the needed parts of it, and tokens are
 #   created without default. Anyone who can read a snapshot and has the unseal keys can read all
 #   secrets.
-# - The right to read is for the safety backup, and to compare the server with the backup
+# - The permission to read is for the safety backup, and to compare the server with the backup
 #   afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody
 #   permanently: anyone who can restore can replace every policy of the server.
 # - A restore with force: true needs sys/storage/raft/snapshot-force, too (--force prints it).
@@ -16,7 +16,7 @@ path "sys/storage/raft/snapshot" {
   capabilities = ["read", "update"]
 }
 
-# Checks whether the token is still valid: after a restore it may be unknown.
+# Reads when the token expires, and whether it is still valid after a restore.
 path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
@@ -36,7 +36,7 @@ path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# Reads the rights of the token before anything begins.
+# Reads the permissions of the token before anything begins.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }

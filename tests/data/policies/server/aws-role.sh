@@ -1,5 +1,5 @@
 # server: openbao/prod, for backup
-# - Run this in the root namespace, with the right to write policies and roles. With Vault, write
+# - Run this in the root namespace, with permission to write policies and roles. With Vault, write
 #   vault instead of bao.
 # - The policy default is not needed: this policy contains the needed parts of it, and tokens are
 #   created without default. Anyone who can read a snapshot and has the unseal keys can read all
@@ -17,7 +17,7 @@ path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# Reads the rights of the token before anything begins.
+# Reads the permissions of the token before anything begins.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }

@@ -1,4 +1,6 @@
 # store: s3://elsewhere/raft/openbao/prod/ of openbao/prod, for copy
+# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
+#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
 # fill in <USER>: the user whose keys the runs have
 
 # 1. What the user with the keys may do.
@@ -16,6 +18,17 @@ cat > store-policy.json <<'END'
         "s3:ListMultipartUploadParts"
       ],
       "Resource": "arn:aws:s3:::elsewhere/raft/openbao/prod/*"
+    },
+    {
+      "Sid": "Holds",
+      "Effect": "Allow",
+      "Action": [
+        "s3:DeleteObject"
+      ],
+      "Resource": [
+        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.snap.pinned-*.json",
+        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.snap.shrunk-*.json"
+      ]
     },
     {
       "Sid": "List",

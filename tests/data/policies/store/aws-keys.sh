@@ -50,10 +50,10 @@ cat > store-policy.json <<'END'
         "kms:GenerateDataKey",
         "kms:Decrypt"
       ],
-      "Resource": "arn:aws:kms:us-east-1:*:key/1234-abcd",
+      "Resource": "arn:aws:kms:*:*:key/1234-abcd",
       "Condition": {
         "StringLike": {
-          "kms:ViaService": "s3.us-east-1.amazonaws.com"
+          "kms:ViaService": "s3.*.amazonaws.com"
         }
       }
     }

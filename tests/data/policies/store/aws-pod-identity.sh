@@ -2,6 +2,8 @@
 # - There is no retention policy, so the runs may not delete anything. If an uploaded backup is
 #   found to be damaged, it is reported, and stays without a receipt.
 # - The role of a machine or an ECS task needs the same policy, but another trust policy.
+# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
+#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
 # fill in <ACCOUNT>: the number of the AWS account
 # fill in <ROLE>: the IAM role of the runs
 # fill in <EKS-CLUSTER>: the name of the EKS cluster

@@ -1,6 +1,8 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for verify
-# - The rights to write and delete are for small objects beside the backups: verify writes missing
-#   receipts and its results. Remove the statement Receipts to only list, show and download.
+# - The permissions to write and delete are for small objects beside the backups: verify writes
+#   missing receipts and its results. Remove the statement Receipts to only list, show and download.
+# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
+#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
 # fill in <USER>: the user whose keys the runs have
 
 # 1. What the user with the keys may do.

@@ -1,4 +1,6 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
+# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
+#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
 
 # 1. Who may assume the role: this ServiceAccount, with the token that its pods have for AWS.
 cat > store-trust.json <<'END'

@@ -1,15 +1,15 @@
 # store: the container backups of openbao/prod, for prune
 # - The container is the smallest scope of a role. If clusters must not see one another's backups,
 #   give each its own container.
-# - No role limits an account key: it may do everything. A signature has its own rights: racwl, with
-#   retention racwdl.
-# - The condition limits the right to write to the receipts of backups that the store did not
+# - No role limits an account key: it may do everything. A signature has its own permissions: racwl,
+#   with retention racwdl.
+# - The condition limits the permission to write to the receipts of backups that the store did not
 #   delete, and to a small object that shows the store's clock.
 # fill in <SUBSCRIPTION>: the id of the Azure subscription
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 # fill in <PRINCIPAL>: the object id of the runs' identity: az identity show --query principalId
 
-# 1. The role. If you may not create roles, use Storage Blob Data Contributor. It has more rights.
+# 1. The role. If you may not create roles, use Storage Blob Data Contributor. It allows more.
 cat > store-role.json <<'END'
 {
   "Name": "bao-prune-openbao-prod",

@@ -1,14 +1,14 @@
 # store: the container backups of openbao/prod, for backup
 # - The container is the smallest scope of a role. If clusters must not see one another's backups,
 #   give each its own container.
-# - No role limits an account key: it may do everything. A signature has its own rights: racwl, with
-#   retention racwdl.
+# - No role limits an account key: it may do everything. A signature has its own permissions: racwl,
+#   with retention racwdl.
 # fill in <SUBSCRIPTION>: the id of the Azure subscription
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 # fill in <PRINCIPAL>: the object id of the runs' identity: az identity show --query principalId
 # fill in <IDENTITY>: the name of the runs' managed identity
 
-# 1. The role. If you may not create roles, use Storage Blob Data Contributor. It has more rights.
+# 1. The role. If you may not create roles, use Storage Blob Data Contributor. It allows more.
 cat > store-role.json <<'END'
 {
   "Name": "bao-backup-openbao-prod",

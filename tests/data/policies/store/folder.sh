@@ -5,5 +5,6 @@
 # - On Kubernetes, runs have the user and group 1000. Kubernetes gives them the volume (fsGroup), if
 #   its type supports that.
 
-# 1. The folder belongs to the user who makes backups. Nobody else may write there.
+# 1. The folder belongs to the user who makes backups: here bao-backup, the user of the service.
+#    Skip this if you make them yourself. Nobody else may write there.
 install -d -o bao-backup -g bao-backup -m 0750 /srv/backups

@@ -1,5 +1,5 @@
 # store: gs://elsewhere/openbao/prod/ of openbao/prod, for copy
-# - Conditions need uniform bucket-level access. The right to list shows the names in the whole
+# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
 #   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
 #   bucket.
 # - storage.objects.delete is to replace a damaged copy. Nothing else is deleted.

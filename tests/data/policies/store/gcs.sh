@@ -1,5 +1,5 @@
 # store: gs://backups/openbao/prod/ of openbao/prod, for backup
-# - Conditions need uniform bucket-level access. The right to list shows the names in the whole
+# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
 #   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
 #   bucket.
 # - storage.objects.delete is for the retention, and to replace the object of an earlier start of

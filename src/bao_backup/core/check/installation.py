@@ -1,0 +1,115 @@
+"""The lines of `check --kubernetes`: what a manager finds there, and what it makes of it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bao_backup.core.admission.allowlist import Allowlist
+from bao_backup.core.admission.violations import cluster_violations
+from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.check.report import CheckLine, failed, passed, skipped, warned
+from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+from bao_backup.core.reconcile.backup.document_status import CONDITION
+from bao_backup.core.reconcile.backup.observed import Observed
+from bao_backup.core.reconcile.backup.preflight import describe_problems, preflight
+from bao_backup.core.values import Value
+
+_PAGE = "docs/how-to/moving.md"
+#: The operator's CRD drops dozens of fields. The outermost ones are named.
+_MOST_NAMED = 8
+
+
+class Definition(Value, frozen=True, kw_only=True):
+    """An installed CRD."""
+
+    #: Plural and group, as in "openbaoclusters.openbao.org".
+    name: str
+    #: Our fields that the API server drops from documents.
+    dropped: tuple[str, ...]
+
+
+class ForeignPolicy(Value, frozen=True, kw_only=True):
+    """An admission policy or webhook of somebody else that sees what a manager writes."""
+
+    name: str
+    #: The plurals of those kinds.
+    resources: tuple[str, ...]
+    #: Whether it asks for rights of whoever changes a document.
+    asks_for_rights: bool = False
+
+
+def judge_definition(found: Definition) -> CheckLine:
+    """Whether the CRD has all fields of this release."""
+    if not found.dropped:
+        return passed("crd", f"{found.name} has all fields")
+    named = sorted(found.dropped, key=lambda path: path.count("."))[:_MOST_NAMED]
+    more = f" and {rest} more" if (rest := len(found.dropped) - len(named)) else ""
+    whose = f"{found.name} is the OpenBao operator's, or an older release's"
+    remedy = "keep the operator's with crds.install=false; replace an older one of bao-backup"
+    return passed("crd", f"{whose}; it drops {', '.join(named)}{more}", remedy)
+
+
+def no_definition(groups: Sequence[str]) -> CheckLine:
+    """The line for a Kubernetes cluster without any CRD of clusters."""
+    why = f"neither {' nor '.join(groups)} has it"
+    hint = "install the chart, or apply deploy/crds"
+    return failed("crd", ConfigurationError("find the CRD of OpenBaoCluster", why, hint=hint))
+
+
+def judge_policies(found: Sequence[ForeignPolicy]) -> Iterator[CheckLine]:
+    """One line for each. Only the API server can tell whether one refuses something."""
+    for policy in found:
+        words = f"{policy.name} sees {', '.join(policy.resources)}"
+        if policy.asks_for_rights:
+            remedy = f"whoever runs trigger may need them; the manager does not: see {_PAGE}"
+            yield passed("policy", f"{words}, and asks for permissions of their authors", remedy)
+        else:
+            yield passed("policy", words)
+    if not found:
+        yield passed("policy", "no foreign admission policy or webhook sees what the manager writes")
+
+
+def judge_operators(running: Sequence[str]) -> CheckLine:
+    """`running` are the Deployments of the OpenBao operator that have replicas."""
+    if not running:
+        return passed("operator", "no Deployment of the OpenBao operator has replicas")
+    remedy = f"a cluster that both manage is backed up twice: see {_PAGE}"
+    return warned("operator", f"the OpenBao operator runs: {', '.join(running)}", remedy)
+
+
+def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlist) -> Iterator[CheckLine]:
+    """The lines of one cluster.
+
+    Args:
+        observed: its document and status.
+        groups: the API groups that have a document of its name. The first one counts.
+        defaults: what an installation allows unless its values say more.
+    """
+    name, document = f"{observed.namespace}/{observed.name}", observed.document
+    if document is None:
+        yield failed("cluster", DocumentError(f"read the document {name}", observed.problems))
+        return
+    where = f"{name} in {groups[0]}" + "".join(
+        f" (the one in {other} does not count)" for other in groups[1:]
+    )
+    if document.spec.backup is None:
+        yield skipped("cluster", f"{where} has no spec.backup")
+        return
+    verdict = observed.status.condition(CONDITION)
+    is_managed = observed.status.observed_generation == observed.generation
+    if is_managed and verdict is not None and verdict.status == "False":
+        hint = "correct the document, or the installation's value `allowed`"
+        yield failed("cluster", ConfigurationError(f"back up {where}", verdict.message, hint=hint))
+    elif blocked := preflight(observed, Trigger.SCHEDULED):
+        words = f"{where} gets no backup now: {blocked.message}"
+        yield warned("cluster", words, f"see {blocked.reason} in docs/reference/errors.md")
+    else:
+        yield passed("cluster", f"{where} is valid" + ("" if is_managed else "; no manager has seen it yet"))
+    if not is_managed and (violations := cluster_violations(document, defaults)):
+        words = f"{name}: {describe_problems(violations)}"
+        yield warned("allowed", words, "remove the field, or name its value in the chart's value `allowed`")
+    if document.warnings:
+        yield warned("mistake", f"{name}: {describe_problems(document.warnings)}", "correct the document")
+    if document.ignored:
+        words = f"{name}: without effect here: {', '.join(document.ignored)}"
+        yield warned("ignored", words, f"see {_PAGE} for what to use instead")

@@ -1,0 +1,99 @@
+"""What `check --kubernetes` says of a document."""
+
+from __future__ import annotations
+
+import pytest
+from tests.core.documents.samples import document
+from tests.core.reconcile.backup.world import MIDNIGHT
+
+from bao_backup.core.admission.allowlist import Allowlist
+from bao_backup.core.check.installation import judge_document
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.status import BackupStatus, Condition
+from bao_backup.core.errors.configuration import Problem
+from bao_backup.core.reconcile.backup.observed import Observed
+
+B = "spec.backup"
+READY = {f"{B}.jwtAuthRole": "backup", "status.phase": "Running"}
+IMAGE = {f"{B}.image": "registry.example/other:1"}
+REFUSED = Condition(
+    type="DocumentValid",
+    status="False",
+    reason="InvalidDocument",
+    message="image: no",
+    last_transition_time=MIDNIGHT,
+)
+UNSEEN, SEEN = BackupStatus(), BackupStatus(observed_generation=2)
+
+
+def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
+    """The lines as texts."""
+    observed = Observed(
+        namespace="default",
+        name="prod",
+        uid="u",
+        generation=2,
+        document=cluster,
+        status=status,
+        problems=problems,
+    )
+    return [
+        f"{line.name} {line.state} {line.words}" for line in judge_document(observed, groups, Allowlist())
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changes", "status", "expected"),
+    [
+        ({}, UNSEEN, ["cluster Passed default/prod in openbao.org is valid; no manager has seen it yet"]),
+        ({B: None}, UNSEEN, ["cluster Skipped default/prod in openbao.org has no spec.backup"]),
+        (
+            {"status.phase": "Failed"},
+            SEEN,
+            ["cluster Warning default/prod in openbao.org gets no backup now: status"],
+        ),
+        (
+            {f"{B}.jwtAuthRole": ""},
+            SEEN,
+            ["cluster Warning default/prod in openbao.org gets no backup now: no Open"],
+        ),
+        (IMAGE, UNSEEN, ["cluster Passed", "allowed Warning default/prod: spec.backup.image"]),
+        # The manager knows what its installation allows.
+        (IMAGE, SEEN, ["cluster Passed"]),
+        (
+            IMAGE,
+            BackupStatus(observed_generation=2, conditions=(REFUSED,)),
+            ["cluster Failed back up default/prod"],
+        ),
+        # Its verdict is about the document before the last change.
+        ({}, BackupStatus(observed_generation=1, conditions=(REFUSED,)), ["cluster Passed"]),
+        ({f"{B}.suspnd": True}, SEEN, ["cluster Passed", "mistake Warning default/prod: spec.backup.suspnd"]),
+        (
+            {"spec.upgrade.preUpgradeSnapshot": True},
+            SEEN,
+            [
+                "cluster Passed",
+                "ignored Warning default/prod: without effect here: spec.upgrade.preUpgradeSnapshot",
+            ],
+        ),
+    ],
+)
+def test_the_lines_of_a_valid_document(changes, status, expected) -> None:
+    """Each line begins as expected, and there is no other."""
+    found = lines(parse_cluster(document(READY | changes), strict=False), status)
+    assert [line[: len(start)] for line, start in zip(found, expected, strict=True)] == expected
+
+
+def test_an_invalid_document_fails() -> None:
+    """With all its problems."""
+    assert lines(None, problems=(Problem("spec.a", "expected b"), Problem("spec.c", "expected d"))) == [
+        "cluster Failed read the document default/prod: spec.a: expected b; spec.c: expected d"
+    ]
+
+
+def test_a_cluster_in_both_groups() -> None:
+    """The line says which document counts."""
+    (line,) = lines(parse_cluster(document(READY), strict=False), SEEN, ("kubebao.org", "openbao.org"))
+    assert (
+        line == "cluster Passed default/prod in kubebao.org (the one in openbao.org does not count) is valid"
+    )
