@@ -1,0 +1,41 @@
+"""The ledger of notifications as a file in the state folder."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from bao_backup.core.errors.configuration import ConfigurationError
+
+
+class LedgerFile:
+    """A `LedgerStore`. The folder is created with the first content."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+
+    def load(self) -> bytes:
+        try:
+            return self._file.read_bytes()
+        except FileNotFoundError:
+            return b""
+        except OSError as error:
+            raise self._error("read", error) from error
+
+    def save(self, content: bytes) -> None:
+        partial = self._file.with_suffix(".partial")
+        try:
+            self._file.parent.mkdir(0o700, parents=True, exist_ok=True)
+            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:
+                out.write(content)
+                out.flush()
+                os.fsync(out.fileno())
+            partial.replace(self._file)
+        except OSError as error:
+            raise self._error("write", error) from error
+
+    def _error(self, verb: str, error: OSError) -> ConfigurationError:
+        why = (error.strerror or "failed").lower()
+        return ConfigurationError(
+            f"{verb} {self._file}", why, hint="check the permissions and the free space"
+        )

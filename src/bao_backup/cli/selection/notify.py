@@ -1,0 +1,69 @@
+"""The options that name receivers. Nothing that sends is loaded until one is used."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import click
+
+from bao_backup.core.errors.base import BaoBackupError
+
+if TYPE_CHECKING:
+    from bao_backup.adapters.notify.receivers import Receivers
+
+
+class NotifyOptions(NamedTuple):
+    """The receivers as the options name them. The URLs are secrets."""
+
+    urls: tuple[str, ...] = ()
+    file: Path | None = None
+    ping: str | None = None
+
+    def receivers(self, secrets: str | None = None, ping_name: str = "ping") -> Receivers:
+        """The receivers. Without --notify-file, those of the Secret in the folder `secrets` count, too."""
+        from bao_backup.adapters.notify.receivers import Receivers
+        from bao_backup.core.notify.receivers import SECRET
+
+        lines = (*self.urls, *([f"{ping_name}={self.ping}"] if self.ping else []))
+        if self.file is None and secrets is not None:
+            return Receivers(lines, Path(secrets, SECRET), optional=True)
+        return Receivers(lines, self.file)
+
+    def for_manager(self, secrets: str | None = None) -> Receivers:
+        """As `receivers`, but raises ConfigurationError for a wrong URL in an option.
+
+        A wrong file is only a finding: it may change, and must not keep a manager from starting again.
+        """
+        for each in self._replace(file=None).receivers().read().values():
+            if isinstance(each, BaoBackupError):
+                raise each
+        return self.receivers(secrets)
+
+
+def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add --notify, --notify-file and --ping, as the one argument `notify`."""
+
+    @click.option(
+        "--notify",
+        multiple=True,
+        envvar="BAO_BACKUP_NOTIFY",
+        metavar="[NAME=]URL",
+        help="Who is told of findings: a webhook, or mail or chat as an Apprise URL. Repeatable.",
+    )
+    @click.option(
+        "--notify-file",
+        type=click.Path(path_type=Path, readable=False),
+        envvar="BAO_BACKUP_NOTIFY_FILE",
+        help="File with such lines, or folder with a file NAME for each URL. It keeps URLs out of `ps`.",
+    )
+    @click.option("--ping", metavar="URL", help="Dead man's switch, as of Healthchecks.")
+    @functools.wraps(command)
+    def with_receivers(
+        *arguments: Any, notify: tuple[str, ...], notify_file: Path | None, ping: str | None, **others: Any
+    ) -> Any:
+        return command(*arguments, notify=NotifyOptions(notify, notify_file, ping), **others)
+
+    return with_receivers

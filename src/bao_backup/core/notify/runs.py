@@ -1,0 +1,36 @@
+"""The findings of one run without a manager, as from cron."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bao_backup.core.health.finding import CODES, Code, Finding, Severity, found
+from bao_backup.core.run.outcome import Result
+from bao_backup.core.schedule.expiry import is_due
+
+#: Command -> the finding when it fails.
+FAILURES = {
+    "backup": Code.BACKUP_FAILING,
+    "scrub": Code.SCRUB_FAILED,
+    "drill": Code.DRILL_FAILED,
+    "copy": Code.COPY_FAILED,
+}
+
+
+def run_findings(command: str, result: Result) -> Iterator[Finding]:
+    """What a person must know of this result. No manager retries the run, so a failure is urgent."""
+    at = result.finished
+    if result.exit_code:
+        code = FAILURES[command]
+        critical = Severity.CRITICAL in CODES[code].severities
+        yield found(code, at, f"{result.reason}: {result.message}", critical=critical)
+    if command != "backup":
+        return
+    if result.retention is not None and result.retention.failed:
+        yield found(Code.RETENTION_FAILED, at, result.retention.failed[0])
+    if result.shrunk:
+        yield found(Code.INVENTORY_DROPPED, at, f"{result.shrunk} has shrunk since the backup before it")
+    for expiry in result.expiries:
+        if is_due(expiry, None, at):
+            message = expiry.describe(at)
+            yield found(Code.CREDENTIAL_EXPIRING, at, message, remedy=expiry.remedy, subject=expiry.subject)

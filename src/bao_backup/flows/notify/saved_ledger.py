@@ -1,0 +1,66 @@
+"""The ledger with its store. A store that fails stops no message: it may be what must be told."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.notify.ledger import Ledger, decode_ledger, encode_ledger
+from bao_backup.ports.notifier import LedgerStore
+
+
+class MemoryStore:
+    """A `LedgerStore` that ends with the process."""
+
+    def __init__(self) -> None:
+        self._content = b""
+
+    def load(self) -> bytes:
+        return self._content
+
+    def save(self, content: bytes) -> None:
+        self._content = content
+
+
+class SavedLedger:
+    """Keeps the ledger in memory, and writes it only if it has changed.
+
+    Attributes:
+        entries: the ledger.
+        trouble: why the store failed at the last `sync`.
+    """
+
+    def __init__(self, store: LedgerStore, warn: Callable[[BaoBackupError], None]) -> None:
+        self.entries: Ledger = {}
+        self.trouble: BaoBackupError | None = None
+        self._store, self._warn = store, warn
+        self._saved: Ledger | None = None
+
+    @property
+    def loaded(self) -> bool:
+        """Whether the stored ledger was read."""
+        return self._saved is not None
+
+    def sync(self) -> None:
+        """Load the ledger if that has not succeeded yet, then save what has changed."""
+        try:
+            if self._saved is None:
+                stored = self._saved = self._decode(self._store.load())
+                names = stored.keys() | self.entries.keys()
+                self.entries = {name: stored.get(name, {}) | self.entries.get(name, {}) for name in names}
+            if self.entries != self._saved:
+                self._store.save(encode_ledger(self.entries))
+                self._saved = self.entries
+        except BaoBackupError as error:
+            if self.trouble is None:
+                self._warn(error)
+            self.trouble = error
+        else:
+            self.trouble = None
+
+    def _decode(self, content: bytes) -> Ledger:
+        try:
+            return decode_ledger(content)
+        except BaoBackupError as error:
+            self._warn(error)
+            return {}

@@ -1,0 +1,48 @@
+"""Notifications of the operator: only the leader sends, and its successor knows what was told."""
+
+from __future__ import annotations
+
+import zlib
+from base64 import b64decode
+
+import pytest
+from tests.harness.receivers import SECRET, Hook
+
+from bao_backup.core.notify.ledger import decode_ledger
+
+pytestmark = pytest.mark.servers
+
+
+def recorded(site, path):
+    """How many findings the receiver `team` was told, by the ledger in this ConfigMap."""
+    stored = site.plane.request("GET", path).json().get("binaryData", {}).values()
+    ledger = decode_ledger(b"".join(zlib.decompress(b64decode(each)) for each in stored))
+    return sum(entry.told is not None for entry in ledger.get("team", {}).values())
+
+
+def test_the_next_leader_tells_the_end_and_repeats_nothing(site):
+    """The managers have the chart's rights on the ConfigMap, and no others."""
+    path = f"/api/v1/namespaces/{site.namespace}/configmaps"
+    site.plane.create(path, {"metadata": {"name": "told"}})
+    site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
+    for name in ("bao", "other"):
+        site.add(name, suspend=True, notify=["team"])
+    with Hook() as hook, Hook() as default:
+        options = [f"--notify=team={hook.address}", f"--notify={default.address}", "--notify-config-map=told"]
+        first, second = (site.operator(name, lease=True, options=options) for name in ("first", "second"))
+        first.start()
+        site.until("the ledger to have both messages", lambda: recorded(site, f"{path}/told") == 2)
+        assert first.said("Notified")
+        second.start()
+        site.until_at_rest(quiet=1.5)
+        first.stop()
+        site.change({"spec": {"backup": {"suspend": False}}})
+        site.until("the end", lambda: len(hook.told()) > 2)
+    bao, other = f"{site.namespace}/bao", f"{site.namespace}/other"
+    assert hook.told() == [
+        ("firing", "Suspended", bao),
+        ("firing", "Suspended", other),
+        ("resolved", "Suspended", bao),
+    ]
+    assert default.told() == []
+    assert SECRET not in str((first.lines(), second.lines(), site.clusters()))

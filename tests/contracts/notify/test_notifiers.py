@@ -1,0 +1,152 @@
+"""The contract of `Notifier` for each kind of receiver, and what the built-in ones add."""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import json
+import logging
+import traceback
+from base64 import b64encode
+from datetime import UTC, datetime
+
+import pytest
+from msgspec.structs import replace
+from tests.harness.receivers import SECRET, Hook, Mailbox
+
+from bao_backup.adapters.notify.receivers import FILE, Receivers, open_notifier
+from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
+from bao_backup.core.health.finding import Severity
+from bao_backup.core.notify.message import Kind, Message, Notice, State
+from bao_backup.core.notify.receivers import Receiver
+
+NOW = datetime(2026, 11, 22, tzinfo=UTC)
+MARKUP = ("@everyone", "<!channel>", "<b>", "[click]", "*bold*", "`code`", "_slanted_", "\nBcc:")
+HOSTILE = " ".join(MARKUP) + " thief@example.com"
+NOTICE = Notice(
+    state=State.FIRING,
+    cluster=HOSTILE,
+    code="BackupFailing",
+    severity=Severity.CRITICAL,
+    since=NOW,
+    message=HOSTILE,
+)
+MESSAGE = Message(id="msg_1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=(NOTICE,), open=1)
+
+
+def of_json(*fields):
+    """Reads these fields of a request."""
+    return lambda request: " ".join(json.loads(request.body)[field] for field in fields)
+
+
+#: The server, the receiver's name, the scheme, and the text that people see.
+KINDS = {
+    "webhook": (Hook, "ops", "http", of_json("title", "text")),
+    "ping": (Hook, "ping", "http", lambda request: request.text),
+    "apprise": (Hook, "ops", "json", of_json("title", "message")),
+    "mail": (Mailbox, "ops", "", lambda mail: mail["Subject"] + mail.get_body(("plain",)).get_content()),
+}
+
+
+@pytest.fixture(params=KINDS)
+def kind(request):
+    """A server, a function that opens its notifier, and the reader of its texts."""
+    make, name, scheme, text_of = KINDS[request.param]
+    with make() as server:
+        url = server.address.replace("http", scheme, 1) if scheme else server.address
+        yield server, lambda seconds=30.0: open_notifier(Receiver(name, url), seconds), text_of
+
+
+def test_a_message_arrives_once_and_stays_text(kind):
+    """Neither a cluster's name nor a server's error becomes a mention, markup or a header."""
+    server, notifier, text_of = kind
+    notifier().send(MESSAGE)
+    (received,) = server.accepted
+    text = text_of(received)
+    assert "CRITICAL BackupFailing" in text
+    assert "everyone" in text
+    assert [each for each in MARKUP if each in text] == []
+    assert "bcc" not in {name.lower() for name in getattr(received, "headers", received)}
+
+
+@pytest.mark.parametrize("fault", [500, 307, "hangs", "gone"])
+def test_a_failure_is_an_error_without_the_url(kind, fault, caplog, capfd):
+    """Also where the answer repeats the URL, and with the log at its most detailed."""
+    server, notifier, _ = kind
+    caplog.set_level(1)
+    caplog.set_level(logging.ERROR, "mail.log")  # the test's own server
+    caplog.handler.setLevel(1)
+    server.status = None if fault == "hangs" else fault
+    opened = notifier(0.2 if fault == "hangs" else 30.0)
+    if fault == "gone":
+        server.stop()
+    with pytest.raises(NotificationError) as raised:
+        opened.send(MESSAGE)
+    assert SECRET not in "".join(
+        (*traceback.format_exception(raised.value), caplog.text, *capfd.readouterr())
+    )
+    assert len(getattr(server, "requests", ())) <= 1
+
+
+def test_a_webhook_is_signed_as_standard_webhooks():
+    """The key itself is never sent, and the data are exact."""
+    key = bytes(range(32))
+    with Hook() as hook:
+        open_notifier(Receiver("ops", f"{hook.address}?a=1#whsec_{b64encode(key).decode()}")).send(MESSAGE)
+    (request,) = hook.accepted
+    signed = f"msg_1.{request.headers['webhook-timestamp']}.{request.text}".encode()
+    assert request.headers["webhook-id"] == "msg_1"
+    assert (
+        request.headers["webhook-signature"]
+        == "v1," + b64encode(hmac.digest(key, signed, hashlib.sha256)).decode()
+    )
+    assert request.target == f"/{SECRET}?a=1"
+    assert hook.told() == [("firing", "BackupFailing", HOSTILE)]
+
+
+def test_a_ping_has_the_paths_of_healthchecks():
+    """A trial is no success."""
+    with Hook() as hook:
+        for each in (Kind.START, Kind.SUCCESS, Kind.FAILURE, Kind.TEST):
+            open_notifier(Receiver("ping", f"{hook.address}?create=1")).send(replace(MESSAGE, kind=each))
+    endings = ("/start", "", "/fail", "/log")
+    assert [each.target for each in hook.accepted] == [f"/{SECRET}{end}?create=1" for end in endings]
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "{}",
+        "https://",
+        "https://[{}",
+        "https://h:{}/",
+        "https://h/#{}",
+        "nosuch://{}",
+        "http://u:{}@h.example/",
+        "a://b {}",
+    ],
+)
+def test_a_wrong_url_is_refused_and_not_repeated(url):
+    """Nothing is sent."""
+    with pytest.raises(ConfigurationError) as raised:
+        open_notifier(Receiver("ops", url.format(SECRET)))
+    assert SECRET not in "".join(traceback.format_exception(raised.value))
+
+
+def test_receivers_of_a_file_and_of_a_mounted_secret(tmp_path):
+    """One wrong line leaves the others, and so does a file that disappears."""
+    file, folder = tmp_path / "file", tmp_path / "secret"
+    file.write_text(
+        "# who\r\nhttp://127.0.0.1:1/?a=b\r\nops = 'http://127.0.0.1:1/'\r\nbad=x\r\n", "utf-8-sig"
+    )
+    (folder / "..data").mkdir(parents=True)
+    (folder / "ping").write_text("http://127.0.0.1:1/\n")
+    assert list(Receivers((), folder).read()) == ["ping"]
+    receivers = Receivers(["http://127.0.0.1:1/"], file)
+    before = receivers.read()
+    assert list(before) == ["default", "default-2", "ops", "bad"]
+    assert [name for name, each in before.items() if isinstance(each, Exception)] == ["bad"]
+    file.unlink()
+    after = receivers.read()
+    assert isinstance(after.pop(FILE), ConfigurationError)
+    assert after == before

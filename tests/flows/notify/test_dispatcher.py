@@ -1,0 +1,190 @@
+"""What a manager sends, round by round, with crashes between any two steps."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
+from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.flows.notify.dispatcher import Dispatcher
+from bao_backup.flows.notify.saved_ledger import MemoryStore
+
+START = datetime(2026, 11, 22, tzinfo=UTC)
+WARNING, CRITICAL = (found(Code.BACKUP_FAILING, START, "no store", critical=each) for each in (False, True))
+
+
+class Crash(BaseException):
+    """The process ends."""
+
+
+class Inbox(list):
+    """A notifier that keeps its messages."""
+
+    down = False
+
+    def send(self, message):
+        if self.down:
+            raise NotificationError("notify", "connection refused")
+        self.append(message)
+
+    def states(self):
+        """The states of all notices."""
+        return [each.state for message in self for each in message.notices]
+
+
+class Scene(MemoryStore):
+    """A manager with its clock, its store and its receivers."""
+
+    def __init__(self, *names):
+        super().__init__()
+        self.seconds, self.saves, self.crash, self.broken = 0.0, 0, None, False
+        self.inboxes = {name: Inbox() for name in names}
+        self.own = []
+        self.restart()
+
+    def monotonic(self):
+        return self.seconds
+
+    def save(self, content):
+        if self.broken:
+            raise ConfigurationError("write", "no space left")
+        self.saves += 1
+        if self.crash == ("before", self.saves):
+            raise Crash
+        super().save(content)
+        if self.crash == ("after", self.saves):
+            raise Crash
+
+    def restart(self):
+        """A new process."""
+        self.dispatcher = Dispatcher(self, "a test", self, lambda *_: None)
+
+    def run(self, clusters, *, after=1.0, notify=(), alive=True):
+        """Two rounds with these findings by cluster: one sends, the next records it."""
+        self.seconds += after
+        health = tuple(
+            ClusterHealth("ns", name, name, BackupStatus(), findings, None, lambda: None, notify)
+            for name, findings in clusters.items()
+        )
+        for _ in range(2):
+            fleet = Fleet(START + timedelta(seconds=self.seconds), health, tuple(self.own))
+            self.own = self.dispatcher.step(fleet, self.inboxes, alive=alive)
+            self.dispatcher.wait(30)
+
+
+def test_the_life_of_a_finding():
+    """It appears, gets worse, lasts and clears. At rest nothing is sent or saved, also after a restart."""
+    scene = Scene("ops")
+    inbox = scene.inboxes["ops"]
+    scene.run({"a": ()})
+    assert (inbox, scene.saves) == ([], 0)
+    scene.run({"a": (WARNING,), "b": (WARNING,)})
+    scene.run({"a": (CRITICAL,)})
+    saves = scene.saves
+    scene.restart()
+    scene.run({"a": (CRITICAL,)}, after=3 * 3600)
+    assert scene.saves == saves
+    scene.run({"a": (CRITICAL,)}, after=3600)
+    scene.run({"a": ()})
+    assert inbox.states() == ["firing", "firing", "firing", "removed", "reminder", "resolved"]
+    assert [each.open for each in inbox] == [2, 1, 1, 0]
+    assert len({each.id for each in inbox}) == 4
+
+
+@pytest.mark.parametrize("crash", [(when, count) for when in ("before", "after") for count in (1, 2, 3, 4)])
+@pytest.mark.parametrize("then", [(), (CRITICAL,)], ids=["healthy", "failing"])
+def test_after_a_crash_the_last_message_is_true(crash, then):
+    """Whatever has happened while the manager was down."""
+    scene = Scene("ops")
+    scene.crash = crash
+    with pytest.raises(Crash):  # noqa: PT012 - either round may crash
+        scene.run({"a": (CRITICAL,)})
+        scene.run({"a": ()})
+    scene.restart()
+    scene.run({"a": then})
+    nothing_happened = crash == ("before", 1) and not then
+    assert scene.inboxes["ops"].states()[-1:] == (
+        [] if nothing_happened else ["firing" if then else "resolved"]
+    )
+
+
+def test_a_thousand_failures_in_an_hour_make_few_messages():
+    """Every cluster is counted once, and another kind of finding does not wait."""
+    scene = Scene("ops")
+    inbox = scene.inboxes["ops"]
+    for count in (*range(1, 20), *range(25, 1001, 25)):
+        failing = {str(number): (WARNING,) for number in range(count)}
+        scene.run(failing, after=1 if count < 20 else 90)
+    scene.run(failing | {"z": (found(Code.BACKUP_OVERDUE, START, "none"),)})
+    assert len(inbox) <= 15
+    assert len(inbox.states()) == 1001
+    largest = max(inbox, key=lambda each: len(each.notices))
+    data = json.loads(largest.to_json())["data"]
+    assert len(data["findings"]) + data["omitted"] == sum(each["count"] for each in data["counts"]) > 100
+    assert len(largest.text) < 2000
+
+
+def test_a_dead_receiver_is_a_finding_and_misses_nothing():
+    """The others hear of it, even those that are not the default."""
+    scene = Scene("default", "pager")
+    dead, other = scene.inboxes.values()
+    dead.down = True
+    for _ in range(3):
+        scene.run({"a": (WARNING,)}, after=100)
+    assert [(each.code, each.subject) for each in other[0].notices] == [("ReceiverFailing", "default")]
+    scene.run({"a": ()}, after=100)
+    dead.down = False
+    for _ in range(2):
+        scene.run({"a": ()}, after=300)
+    assert (dead.states(), other.states(), scene.own) == (["resolved"], ["firing", "resolved"], [])
+
+
+@pytest.mark.parametrize(
+    ("notify", "told", "unknown"),
+    [((), ["default"], []), (("team",), ["team"], []), (("taem", "ping"), ["default"], ["ping", "taem"])],
+)
+def test_documents_choose_by_name(notify, told, unknown):
+    """A wrong name silences nothing."""
+    scene = Scene("default", "team")
+    scene.run({"a": (WARNING,)}, notify=notify)
+    assert [name for name, inbox in scene.inboxes.items() if inbox] == told
+    assert [each.subject for each in scene.own if each.code is Code.RECEIVER_UNKNOWN] == unknown
+
+
+@pytest.mark.parametrize("broken", [True, False], ids=["unwritable", "damaged"])
+def test_a_ledger_that_fails_stops_no_message(broken):
+    """One that cannot be written is a finding."""
+    scene = Scene("ops")
+    scene.save(b'{"notifications": 1, "entr')
+    scene.broken = broken
+    scene.run({"a": (CRITICAL,)})
+    assert scene.inboxes["ops"][0].notices[0].code == "BackupFailing"
+    assert [each.subject for each in scene.own] == ["(ledger)"] * broken
+
+
+def test_the_ledger_of_format_1_is_read():
+    """Its finding has ended meanwhile."""
+    scene = Scene("ops")
+    entry = {"severity": "warning", "since": "2026-11-22T00:00:00Z", "told": "2026-11-22T00:00:00Z"}
+    scene.save(
+        json.dumps({"notifications": 1, "entries": [[["ns/a", "Suspended", ""], "ops", entry]]}).encode()
+    )
+    scene.run({"a": ()})
+    assert scene.inboxes["ops"].states() == ["resolved"]
+
+
+def test_the_ping_follows_the_worst_finding_and_the_loop():
+    """It needs no ledger."""
+    scene = Scene("ping")
+    scene.run({"a": (WARNING,)})
+    for _ in range(3):
+        scene.run({"a": ()}, after=30)
+    scene.run({"a": (CRITICAL,)})
+    scene.run({"a": ()}, after=600, alive=False)
+    assert [each.kind for each in scene.inboxes["ping"]] == ["start", "success", "success", "failure"]
+    assert scene.saves == 0

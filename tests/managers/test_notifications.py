@@ -1,0 +1,111 @@
+"""Notifications of `serve` and of runs from cron, as processes with real receivers."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+
+import pytest
+from tests.harness.receivers import SECRET, Hook, Mailbox
+from tests.managers.serving import ask, command, serving
+
+pytestmark = pytest.mark.servers
+
+
+def run(site, *arguments):
+    """A command with the site's documents and state."""
+    line = command(*arguments, "--config", site.config, "--secrets", site.secrets)
+    variables = os.environ | {"STATE_DIRECTORY": str(site.state)}
+    return subprocess.run(line, check=False, capture_output=True, text=True, env=variables)
+
+
+def test_a_killed_manager_loses_no_message(site):
+    """It is killed while a message is under way, and again before the finding ends. Backups go on."""
+    site.configure(site.document(suspend=True), site.document("other"))
+    with Hook(None) as hook, Mailbox() as mailbox, Hook() as ping:
+        folder = site.secrets / "bao-backup-notify"
+        folder.mkdir()
+        for name, server in {"mail": mailbox, "ping": ping}.items():
+            (folder / name).write_text(server.address)
+        with serving(site, "--verbose") as manager:
+            # Until the status has it, a finding has a provisional time, and its message another id.
+            site.until("the status", lambda: site.status().condition("Suspended"))
+            (site.secrets / "hook").write_text(hook.address)
+            (site.secrets / "hook").rename(folder / "hook")
+            site.until(
+                "the messages",
+                lambda: hook.requests and mailbox.accepted and len(ping.accepted) > 1,
+                seconds=60,
+            )
+            site.ask("other")
+            site.until("a backup", lambda: site.backups("other"), seconds=60)
+            shown = manager.get("/")[1] + manager.get("/metrics")[1] + ask(site, "status").stdout
+        shown += site.log.read_text()
+        assert "Suspended of default/bao" in mailbox.accepted[0]["Subject"]
+        assert [each.path for each in ping.accepted[:2]] == [f"/{SECRET}/start", f"/{SECRET}"]
+        hook.status = 200
+        with serving(site):
+            site.until(
+                "the repeat", lambda: ("firing", "Suspended", "default/bao") in hook.told(), seconds=60
+            )
+        assert hook.accepted[0].headers["webhook-id"] == hook.requests[0].headers["webhook-id"]
+        site.configure(site.document(), site.document("other"))
+        with serving(site):
+            site.until("the end", lambda: ("resolved", "Suspended", "default/bao") in hook.told(), seconds=60)
+    assert SECRET not in shown + (site.state / "notifications.json").read_text()
+
+
+def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
+    """A dead receiver and a wrong URL change no outcome."""
+    site.configure(site.document())
+    token = site.secrets / "token" / "token"
+    with Hook() as hook, Hook() as ping, Hook(500) as dead:
+        options = [f"--notify={url}" for url in (hook.address, dead.address, SECRET)]
+        token.write_text("wrong")
+        failed = run(site, "backup", *options, "--ping", ping.address)
+        token.write_text(site.token)
+        done = run(site, "backup", *options, "--ping", ping.address)
+    assert (failed.returncode, done.returncode) == (2, 0), done.stderr
+    assert hook.told() == [(state, "BackupFailing", "default/bao") for state in ("firing", "resolved")]
+    assert [each.path.removeprefix(f"/{SECRET}") for each in ping.accepted] == [
+        "/start",
+        "/fail",
+        "/start",
+        "",
+    ]
+    assert "warning: notify default-2: it answered 500" in done.stderr
+    assert SECRET not in failed.stderr + done.stderr
+
+
+@pytest.mark.parametrize("name", ["scrub", "drill", "copy"])
+def test_the_tasks_tell_their_failures(site, name):
+    """Here the target is gone."""
+    site.configure(site.document())
+    site.store.rmdir()
+    with Hook() as hook, Hook() as ping:
+        assert run(site, name, "--notify", hook.address, "--ping", ping.address).returncode != 0
+    assert hook.told() == [("firing", f"{name.title()}Failed", "default/bao")]
+    assert ping.accepted[-1].path.endswith("/fail")
+
+
+def test_notify_test_tries_each_receiver(site):
+    """One failure is the exit code."""
+    with Hook() as hook, Hook(404) as wrong:
+        done = run(
+            site,
+            "notify",
+            "test",
+            "-v",
+            "-o",
+            "json",
+            f"--notify=a={wrong.address}",
+            f"--notify=b={hook.address}",
+        )
+    assert done.returncode == 1
+    assert [(each["name"], each["sent"]) for each in json.loads(done.stdout)["receivers"]] == [
+        ("a", False),
+        ("b", True),
+    ]
+    assert json.loads(hook.accepted[0].body)["type"] == "bao-backup.test"
+    assert SECRET not in done.stdout + done.stderr
