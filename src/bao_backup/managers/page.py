@@ -1,0 +1,139 @@
+"""The routes of the status page. It shows what the manager knows, and causes no request of its own."""
+
+from __future__ import annotations
+
+import shlex
+import threading
+from collections import OrderedDict
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from datetime import UTC, datetime
+from http import HTTPStatus
+from pathlib import Path
+from urllib.parse import parse_qsl
+
+from bao_backup.adapters.local.database import Access, Database
+from bao_backup.adapters.local.events import Events
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.managers.http import Answer, Request, is_loopback
+from bao_backup.managers.logs import LineLog
+from bao_backup.pages.rendering import POLICY
+from bao_backup.pages.status import STATES, Event, Filter, cluster_page, fleet_page, notice_page
+
+#: How many events a cluster's page shows.
+SHOWN_EVENTS = 10
+#: Of how many clusters, deleted ones too, the events are kept in memory.
+MOST_REMEMBERED = 20_000
+_LONGEST_MESSAGE = 1000
+_HEADERS = (
+    f"Content-Security-Policy: {POLICY}; frame-ancestors 'none'",
+    "X-Content-Type-Options: nosniff",
+    "Referrer-Policy: no-referrer",
+    "Cache-Control: no-store",
+)
+_NOT_LEADING = (
+    "It is starting, or another replica has the Lease. Reload in a moment, or open the page of the replica "
+    "that `kubectl get lease` names as the holder."
+)
+
+
+class StatusPage:
+    """Answers `/` and `/cluster`. Any thread may call it.
+
+    Args:
+        fleet: the manager's health, now.
+        events: a cluster's last events, oldest first.
+        restore_options: how `bao-backup restore` finds this manager's clusters.
+        any_host: answer under any name. Otherwise only under names of loopback, because another site can
+            point its own name there, and so read the page through a visitor's browser.
+    """
+
+    def __init__(
+        self,
+        fleet: Callable[[], Fleet],
+        events: Callable[[ClusterHealth], Sequence[Event]],
+        restore_options: Sequence[str],
+        *,
+        any_host: bool,
+    ) -> None:
+        self._fleet = fleet
+        self._events = events
+        self._restore_options = restore_options
+        self._any_host = any_host
+
+    def __call__(self, request: Request) -> Answer:
+        """The answer to a request for one of the two paths."""
+        if not (self._any_host or is_loopback(request.host)):
+            return Answer(
+                HTTPStatus.FORBIDDEN, b"open the page as localhost, or allow other names with --page\n"
+            )
+        try:
+            status, html = self._page(request.path, dict(parse_qsl(request.query)))
+        except Exception as error:  # noqa: BLE001 - the server would close the connection without a word
+            bug = f"build the page: {type(error).__name__}; please report this bug"
+            why = error.message if isinstance(error, BaoBackupError) else bug
+            status, html = HTTPStatus.INTERNAL_SERVER_ERROR, notice_page("The state is not known", why)
+        return Answer(status, html.encode(), "text/html; charset=utf-8", _HEADERS)
+
+    def _page(self, path: str, asked: dict[str, str]) -> tuple[HTTPStatus, str]:
+        fleet = self._fleet()
+        if not fleet.leads:
+            html = notice_page("This manager does not lead", _NOT_LEADING, fleet.findings)
+            return HTTPStatus.SERVICE_UNAVAILABLE, html
+        if path == "/":
+            state, page = asked.get("state", ""), asked.get("page", "")
+            number = int(page) if page.isdecimal() and len(page) < 9 else 1
+            wanted = Filter(asked.get("q", "")[:200], state if state in STATES else "", number)
+            return HTTPStatus.OK, fleet_page(fleet, wanted)
+        place = (asked.get("namespace", ""), asked.get("name", ""))
+        cluster, name = next((each for each in fleet.clusters if each[:2] == place), None), "/".join(place)
+        if cluster is None:
+            return HTTPStatus.NOT_FOUND, notice_page(
+                "No such cluster", "This manager has no cluster of that name."
+            )
+        good = cluster.status.last_successful_backup
+        key = good.key if good else cluster.status.last_backup_name
+        # The OpenBao operator's CRD of restores takes only a key.
+        which = ("--key", key) if key and "--kubernetes" in self._restore_options else ("--latest",)
+        command = shlex.join(("bao-backup", "restore", *self._restore_options, "--cluster", name, *which))
+        return HTTPStatus.OK, cluster_page(fleet, cluster, self._events(cluster), command)
+
+
+def stored_events(database_file: Path, cluster: ClusterHealth) -> list[Event]:
+    """A cluster's last events in the embedded manager's state."""
+    with closing(Database(database_file, Access.READ)) as database:
+        rows = Events(database).newest(cluster.uid, SHOWN_EVENTS)
+    return [Event(datetime.fromisoformat(row.time), row.reason, row.message, row.warning) for row in rows]
+
+
+class RememberingLog(LineLog):
+    """A log that keeps each cluster's last events: a page must not ask the API server for them."""
+
+    def __init__(self, form: str, *, verbose: bool = False) -> None:
+        super().__init__(form, verbose=verbose)
+        self._lock = threading.Lock()
+        self._events: OrderedDict[str, tuple[Event, ...]] = OrderedDict()
+
+    def write(
+        self,
+        message: str,
+        *,
+        cluster: str = "",
+        reason: str = "",
+        warning: bool = False,
+        error: BaoBackupError | None = None,
+    ) -> None:
+        super().write(message, cluster=cluster, reason=reason, warning=warning, error=error)
+        if not cluster:
+            return
+        event = Event(datetime.now(UTC), reason, message[:_LONGEST_MESSAGE], warning)
+        with self._lock:
+            self._events[cluster] = (*self._events.pop(cluster, ()), event)[-SHOWN_EVENTS:]
+            if len(self._events) > MOST_REMEMBERED:
+                self._events.popitem(last=False)
+
+    def events(self, cluster: ClusterHealth) -> Sequence[Event]:
+        """The cluster's last events since this process started."""
+        with self._lock:
+            return self._events.get(f"{cluster.namespace}/{cluster.name}", ())

@@ -1,0 +1,134 @@
+"""The status page of a manager: the fleet, and one cluster."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import NamedTuple
+from urllib.parse import urlencode
+
+from bao_backup.core.documents.history import read_history
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.health.state import state_of
+from bao_backup.core.schedule.duration import parse_duration
+from bao_backup.core.text import duration_in_words
+from bao_backup.pages.charts import charts_of, share
+from bao_backup.pages.rendering import render
+
+#: The states of a cluster, worst first.
+STATES = ("critical", "warning", "unknown", "healthy")
+#: A browser needs seconds for a table of 10,000 rows, and nobody reads it.
+ROWS = 100
+
+
+class Event(NamedTuple):
+    """Something that a manager reported about a cluster."""
+
+    time: datetime
+    reason: str
+    message: str
+    warning: bool
+
+
+class Filter(NamedTuple):
+    """Which rows of the fleet to show."""
+
+    #: Words that must all occur in a cluster's name, or in the codes of its findings.
+    text: str = ""
+    #: One of `STATES`. Empty: all.
+    state: str = ""
+    page: int = 1
+
+    def link(self, **changes: str | int) -> str:
+        """The address of the fleet with this filter, changed. It is relative, so a proxy may add a prefix."""
+        query = {"q": self.text, "state": self.state} | changes
+        return "./?" + urlencode({name: value for name, value in query.items() if value})
+
+
+def fleet_page(fleet: Fleet, wanted: Filter) -> str:
+    """All clusters that match, worst first. The verdict is about all clusters, whatever the filter."""
+    states = [(_state_of(each, fleet), each) for each in fleet.clusters]
+    counts = Counter(state for state, _ in states)
+    shown = [wanted.state] if wanted.state else STATES
+    matching = [each for one in shown for state, each in states if state == one]
+    if words := wanted.text.casefold().split():
+        matching = [each for each in matching if all(map(_text_of(each).__contains__, words))]
+    pages = max(-(-len(matching) // ROWS), 1)
+    page = min(max(wanted.page, 1), pages)
+    backed_up = [each for each in fleet.clusters if each.status.last_backup_time]
+    return render(
+        "fleet.html",
+        fleet=fleet,
+        now=fleet.at,
+        state=fleet.worst or "healthy",
+        counts={state: counts[state] for state in STATES if counts[state] or state != "unknown"},
+        oldest=min(backed_up, key=lambda each: each.status.last_backup_time or fleet.at, default=None),
+        without_backup=len(fleet.clusters) - len(backed_up),
+        wanted=wanted._replace(page=page),
+        pages=pages,
+        matching=len(matching),
+        rows=[_Shown.of(each, fleet) for each in matching[(page - 1) * ROWS : page * ROWS]],
+    )
+
+
+def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], command: str) -> str:
+    """One cluster. `events` are oldest first, and `command` restores its newest good backup."""
+    slots = read_history(cluster.status.history)
+    return render(
+        "cluster.html",
+        fleet=fleet,
+        now=fleet.at,
+        shown=_Shown.of(cluster, fleet),
+        slots=slots,
+        charts=charts_of(slots),
+        events=events[::-1],
+        command=command,
+    )
+
+
+def notice_page(title: str, words: str, findings: Sequence[Finding] = ()) -> str:
+    """A page that says why it shows no cluster. `findings` are about the manager."""
+    return render("notice.html", title=title, words=words, findings=findings)
+
+
+class _Shown(NamedTuple):
+    """A cluster, with what both pages derive from it."""
+
+    cluster: ClusterHealth
+    name: str
+    link: str
+    state: str
+    #: How much of the time until the next backup is overdue has passed, in percent.
+    used: float
+    recovery: str
+
+    @classmethod
+    def of(cls, cluster: ClusterHealth, fleet: Fleet) -> _Shown:
+        deadline, recovery = cluster.deadline, ""
+        with suppress(ConfigurationError):  # no drill has measured it
+            recovery = duration_in_words(parse_duration(cluster.status.last_recovery_duration))
+        return cls(
+            cluster,
+            name=f"{cluster.namespace}/{cluster.name}",
+            link="cluster?"
+            + urlencode({"namespace": cluster.namespace, "name": cluster.name}, errors="replace"),
+            state=_state_of(cluster, fleet),
+            used=share(deadline.start, fleet.at, deadline.end) if deadline else 0,
+            recovery=recovery,
+        )
+
+
+def _state_of(cluster: ClusterHealth, fleet: Fleet) -> str:
+    if cluster.findings:
+        return cluster.findings[0].severity.value
+    stale = fleet.findings and state_of(cluster.status, (), fleet.findings) == "Unknown"
+    return "unknown" if stale else "healthy"
+
+
+def _text_of(cluster: ClusterHealth) -> str:
+    codes = " ".join([each.code for each in cluster.findings]) if cluster.findings else ""
+    return f"{cluster.namespace}/{cluster.name} {codes}".casefold()

@@ -1,0 +1,132 @@
+"""What the status page says, and to whom."""
+
+from __future__ import annotations
+
+import html
+import re
+import shlex
+import subprocess
+from datetime import UTC, datetime
+
+import pytest
+from demo.fleet import cluster, clusters, showing
+from tests.harness import client
+from tests.managers.conftest import server, site  # noqa: F401 - fixtures
+from tests.managers.serving import ask, command, serving
+
+from bao_backup.core.health.finding import Code, found
+from bao_backup.managers.http import is_loopback
+from bao_backup.managers.page import SHOWN_EVENTS, RememberingLog
+from bao_backup.pages.status import ROWS
+
+NOW = datetime.now(UTC)
+
+
+def get(url: str, status: int = 200, **headers: str) -> str:
+    """The page."""
+    answer = client.request("GET", url, headers=headers)
+    assert answer.status == status, answer.body[-800:]
+    return answer.body.decode()
+
+
+def names(page: str) -> list[str]:
+    """The clusters of a fleet's page."""
+    return re.findall(r'<th scope="row"><a [^>]*>([^<]*)', page)
+
+
+def test_filters_and_pages() -> None:
+    """The worst is first although its name is last, and no filter hides it from the verdict."""
+    good = cluster("a/b")
+    known = [good._replace(name=f"{number:03}") for number in range(ROWS + 5)] + [cluster("z/z", failures=3)]
+    with showing(known) as (url, _):
+        first, second = names(get(url)), names(get(f"{url}?page=2"))
+        assert first + second == ["z/z", *(f"a/{number:03}" for number in range(ROWS + 5))]
+        assert len(first) == ROWS
+        for query, expected in {
+            "state=critical": ["z/z"],
+            "q=overdue+Z": ["z/z"],
+            "q=a/104&state=healthy": ["a/104"],
+            "state=warning": [],
+            "page=99": second,
+            "page=-1&state=%ff&q=": first,
+            f"page={'9' * 5000}": first,
+        }.items():
+            page = get(f"{url}?{query}")
+            assert names(page) == expected, query
+            assert "1 of 106 clusters needs attention now" in page
+        assert "No such cluster" in get(f"{url}cluster?namespace=z&name=y", 404)
+
+
+def test_on_kubernetes_the_command_names_the_key() -> None:
+    """The OpenBao operator's CRD cannot take --latest."""
+    known = cluster("a/b")
+    with showing([known]) as (url, _):
+        page = get(f"{url}cluster?namespace=a&name=b")
+    assert f">bao-backup restore --kubernetes --cluster a/b --key {known.status.last_backup_name}<" in page
+
+
+def test_what_the_manager_does_not_know_is_not_healthy() -> None:
+    """It has no backup yet, cannot write its statuses, or does not lead."""
+    with showing([cluster("a/b", last_backup_time=None, first_seen=NOW)]) as (url, health):
+        assert "1 cluster has no known backup" in get(url)
+        health.report("test", [found(Code.WRITES_REFUSED, NOW, "the disk is full")])
+        assert "The manager needs attention now" in get(url)
+        assert names(get(f"{url}?state=unknown")) == ["a/b"]
+        assert 'class="verdict unknown"' in get(f"{url}cluster?namespace=a&name=b")
+        health.source = None
+        page = get(url, 503)
+        assert "does not lead" in page
+        assert "the disk is full" in page
+
+
+@pytest.mark.parametrize(
+    ("address", "expected"),
+    [
+        *((each, True) for each in ("127.0.0.1:9180", "localhost:1", "[::1]:0", "LOCALHOST")),
+        *(
+            (each, False)
+            for each in ("0.0.0.0:9180", ":9180", "[::]:1", "10.0.0.1:1", "127.0.0.1.example", "[", "")
+        ),
+    ],
+)
+def test_loopback(address: str, expected: bool) -> None:
+    """The page is on by default only there, and answers only under such a name."""
+    assert is_loopback(address) is expected
+
+
+def test_the_operator_remembers_few_events() -> None:
+    """The last ones of each cluster."""
+    log = RememberingLog("text")
+    for number in range(50):
+        log.write(str(number), cluster="identity/openbao")
+    with showing(clusters()) as (_, health):
+        first, second, *_ = health.fleet().clusters
+    assert [each.message for each in log.events(first)] == [str(n) for n in range(50 - SHOWN_EVENTS, 50)]
+    assert not log.events(second)
+
+
+@pytest.mark.servers
+def test_the_page_of_serve(site) -> None:  # noqa: F811
+    """History and events survive a restart, options decide who gets the page, and its command restores."""
+    path = "/cluster?namespace=default&name=bao"
+    site.token = site.server.cluster.grant(("default", "snapshot", "restore"))
+    (site.secrets / "token" / "token").write_text(site.token)
+    site.configure(site.document())
+    with serving(site, "--no-page") as manager:
+        assert "--page" in get(manager.url, 404)
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        site.until("the event", lambda: any(each.reason == "BackupCompleted" for each in site.events()))
+    with serving(site) as manager:
+        site.until("the page", lambda: manager.get(path)[0] == 200)
+        page = get(manager.url + path)
+        assert "1 done" in page
+        assert "BackupCompleted" in page
+        assert site.token not in page
+        get(manager.url + path, 403, Host="other.example")
+        get(f"{manager.url}/metrics", Host="other.example")
+        _, *arguments = shlex.split(html.unescape(re.search(r"<pre[^>]*>(.*)</pre>", page)[1]))
+        done = subprocess.run(command(*arguments, "--yes"), capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+    with serving(site, "--page") as manager:
+        site.until("the page", lambda: manager.get(path)[0] == 200)
+        assert "default/bao" in get(manager.url, Host="other.example")
