@@ -7,16 +7,18 @@ import re
 import signal
 import subprocess
 import sys
-import urllib.error
-import urllib.request
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
+from tests.harness import client
+from tests.harness.process import SLOWER
 from tests.managers.site import Site
 
 LABELS = (("name", "bao"), ("namespace", "default"))
+#: How long a process may take to end, in seconds.
+TIMEOUT = 60 * SLOWER
 
 
 def command(*arguments: str | Path) -> list[str]:
@@ -27,9 +29,8 @@ def command(*arguments: str | Path) -> list[str]:
 def ask(site: Site, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a command that talks to the manager."""
     name, *rest = arguments
-    return subprocess.run(
-        command(name, "--state", site.state, *rest), check=False, capture_output=True, text=True, timeout=60
-    )
+    line = command(name, "--state", site.state, *rest)
+    return subprocess.run(line, check=False, capture_output=True, text=True, timeout=TIMEOUT)
 
 
 class Serving:
@@ -42,11 +43,8 @@ class Serving:
 
     def get(self, path: str) -> tuple[int, str]:
         """Status and body of a page."""
-        try:
-            with urllib.request.urlopen(f"{self.url}{path}", timeout=5) as answer:
-                return answer.status, answer.read().decode()
-        except urllib.error.HTTPError as error:
-            return error.code, error.read().decode()
+        answer = client.request("GET", f"{self.url}{path}")
+        return answer.status, answer.body.decode()
 
     def metrics(self) -> dict[str, float]:
         """The values of the cluster's metrics."""
@@ -60,7 +58,7 @@ class Serving:
     def end(self, number: signal.Signals = signal.SIGTERM) -> int:
         """Send a signal and wait for the end."""
         self.process.send_signal(number)
-        return self.process.wait(timeout=40)
+        return self.process.wait(TIMEOUT)
 
 
 @contextmanager

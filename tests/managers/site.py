@@ -1,4 +1,8 @@
-"""A state folder with all that a manager works with: documents, a Secret, a store, a server."""
+"""A state folder with all that a manager works with: documents, a Secret, a store, a server.
+
+A manager writes the status and the lock first. Events (the log's line, then the row), new runs, counters and
+the results of requests follow one by one. So a test waits for what it asserts.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -141,6 +145,16 @@ class Site:
         with closing(Database(self.state / DATABASE)) as database:
             return Events(database).newest(f"default/{name}", 200)
 
+    def until_event(self, reason: str, words: str = "", *, name: str = "bao") -> EventRow:
+        """Wait for an event with this reason and these words, and return the first one."""
+
+        def found() -> list[EventRow]:
+            events = self.events(name) if self.row(name) else []
+            return [event for event in events if event.reason == reason and words in event.message]
+
+        self.until(f"the event {reason} {words}", found)
+        return found()[0]
+
     def backups(self, name: str = "bao") -> list[str]:
         """The names of the cluster's backups that have a receipt."""
         files = {path.name for path in (self.store / "default" / name).glob("*") if path.is_file()}
@@ -174,9 +188,10 @@ class Site:
             )
             pid = folder.claimed_by()
             if pid is not None:
-                os.kill(pid, signal.SIGKILL)
+                with suppress(ProcessLookupError):  # it has just ended
+                    os.kill(pid, signal.SIGKILL)
 
-    def until(self, what: str, probe: Callable[[], object], *, seconds: float = 20.0) -> None:
+    def until(self, what: str, probe: Callable[[], object], *, seconds: float = 60.0) -> None:
         """Wait until `probe` returns true; otherwise raise an error with the end of the manager's log."""
         wait_until(what, lambda: bool(probe()), seconds=seconds, every=0.02, log=self.log)
 
@@ -195,6 +210,11 @@ class Site:
 
         self.until(f"{name}'s attempt to be over", settled)
         return self.status(name)
+
+    def stop_the_schedule(self) -> None:
+        """Replace a frequent schedule by `SELDOM`, and wait until its last run is over."""
+        self.configure(self.document())
+        self.until("the last run", lambda: (row := self.row()) and SELDOM in row.document and not row.lock)
 
 
 def _is_known(folder: RunFolder) -> bool:
@@ -232,7 +252,7 @@ class ManagerProcess(Running):
         """Send it a signal."""
         self._process.send_signal(number)
 
-    def wait(self, seconds: float = 20.0) -> int:
+    def wait(self, seconds: float = 60.0) -> int:
         """Wait for its end; its exit code, negative for a signal."""
         self._site.until("the manager's end", lambda: not self.running, seconds=seconds)
         return self._process.returncode

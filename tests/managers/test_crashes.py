@@ -11,6 +11,7 @@ from tests.managers.site import Site
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.adapters.local.database import DATABASE
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.run.result import decode_result
 
 pytestmark = pytest.mark.servers  # processes of their own, by the dozen
 
@@ -152,13 +153,13 @@ def test_ended_meanwhile(site: Site, server: DevelopmentServer) -> None:
         first.kill()
     server.rate = 0
     site.until("the run's result", lambda: list(site.state.glob("runs/*/*/result.json")))
+    (file,) = site.state.glob("runs/*/*/result.json")
+    result = decode_result(file.read_bytes())
     assert site.status().successful_backups == 0
     with site.start():
         status = site.until_settled()
     assert_one_backup(site, Trigger.SCHEDULED)
-    receipt = site.store / f"{status.last_backup_name}.json"
-    assert status.last_backup_time is not None
-    assert status.last_backup_time.timestamp() <= receipt.stat().st_mtime
+    assert (status.last_attempt_time, status.last_backup_time) == (result.started, result.finished)
 
 
 @pytest.mark.parametrize("both", [False, True], ids=["run", "run-and-manager"])
@@ -169,6 +170,7 @@ def test_killed_run(site: Site, server: DevelopmentServer, both: bool) -> None:
     site.configure(site.document())
     with site.start() as first:
         site.until("the stream to begin", site.streams)
+        site.until_event("BackupStarted")  # a run whose start was not noted is started again
         if both:
             first.kill()
         os.kill(site.run_pids()[0], signal.SIGKILL)

@@ -281,7 +281,9 @@ def test_permissions(here: Site) -> None:
     first = files.changes()
     assert first is not None
     files.taken(first)
-    path.chmod(0o600)
+    before = path.stat().st_ctime_ns
+    while path.stat().st_ctime_ns == before:  # the clock of files ticks every few milliseconds
+        path.chmod(0o600)
     files.changes()
     assert files.changes() is not None
 

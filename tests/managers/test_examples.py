@@ -26,7 +26,14 @@ CLUSTERS = EXAMPLES / "clusters.yaml"
 RESTORES = EXAMPLES / "restores.yaml"
 UNIT = EXAMPLES / "bao-backup.service"
 #: Of a later version: accepted, and ignored; or refused with what to do instead. Nobody should write it.
-LEFT_OUT = {"spec.backup.restoreTest.everySuccessfulBackups", "spec.backup.target.azure.encryptionScope"}
+LEFT_OUT = {
+    "spec.backup.restoreTest.everySuccessfulBackups",
+    "spec.backup.target.azure.encryptionScope",
+    # Other names of the target's own fields.
+    "spec.backup.target.s3.region",
+    "spec.backup.target.s3.usePathStyle",
+    "spec.backup.target.s3.roleArn",
+}
 #: The classes before an upgrade have the fields of retention again, and copies those of a target.
 SAME_AGAIN = ("spec.backup.retention.preUpgrade.", "spec.backup.copy.target.")
 
@@ -71,6 +78,8 @@ NOT_IN_RESTORES = {
     "spec.clusterTemplate",
     "spec.targetLifecycle",
     "spec.cleanupAfterSeconds",
+    "spec.serviceAccountName",
+    "spec.source.maxSnapshotSizeBytes",
     "spec.auth.file",
     "spec.auth.region",
 }

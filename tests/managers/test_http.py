@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 import socket
-import time
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import pytest
+from tests.harness.client import TIMEOUT
+from tests.harness.process import wait_until
 
 from bao_backup.managers.http import CONNECTIONS, LONGEST_REQUEST, serving_web
 
 
 @pytest.fixture
-def address() -> Iterator[tuple[str, int]]:
-    """The address of a ready manager."""
+def address(request: pytest.FixtureRequest) -> Iterator[tuple[str, int]]:
+    """The address of a ready manager. A parameter is its time limit for requests."""
     ready = {"alive": lambda: True, "ready": lambda: True}
-    with serving_web("127.0.0.1:0", **ready, figures=list, deadline=1.0) as found:
+    deadline = getattr(request, "param", 2 * TIMEOUT)
+    with serving_web("127.0.0.1:0", **ready, figures=list, deadline=deadline) as found:
         host, _, port = found.rpartition(":")
         yield host, int(port)
 
 
 def ask(address: tuple[str, int], request: bytes = b"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n") -> bytes:
     """Everything that is answered to these bytes."""
-    with socket.create_connection(address, timeout=10) as connection:
+    with socket.create_connection(address, timeout=TIMEOUT) as connection:
         connection.sendall(request)
         found = b""
         while chunk := connection.recv(4096):
@@ -51,24 +53,24 @@ def test_each_request_gets_one_answer(address: tuple[str, int], request_: bytes,
 
 def test_a_long_request_is_cut_off(address: tuple[str, int]) -> None:
     """Before it fills the memory."""
-    with socket.create_connection(address, timeout=10) as connection:
+    with socket.create_connection(address, timeout=TIMEOUT) as connection:
         connection.sendall(b"GET /healthz HTTP/1.1\r\nA: " + b"a" * LONGEST_REQUEST)
         assert connection.recv(12) == b"HTTP/1.0 400"
 
 
+@pytest.mark.parametrize("address", [1.0], indirect=True)
 def test_clients_that_wait_do_not_keep_out_others_for_long(
     address: tuple[str, int], capfd: pytest.CaptureFixture[str]
 ) -> None:
     """More connections than allowed: none needs a thread, none writes to the log, all end."""
+
+    def is_answered() -> bool:
+        with suppress(ConnectionError):
+            return ask(address).startswith(b"HTTP/1.0 200")
+        return False
+
     with ExitStack() as waiting:
         for _ in range(CONNECTIONS * 4):
-            waiting.enter_context(socket.create_connection(address, timeout=10))
-        deadline = time.monotonic() + 20
-        answer = b""
-        while not answer and time.monotonic() < deadline:
-            try:
-                answer = ask(address)
-            except ConnectionError:
-                time.sleep(0.05)
-    assert answer.startswith(b"HTTP/1.0 200")
+            waiting.enter_context(socket.create_connection(address, timeout=TIMEOUT))
+        wait_until("an answer", is_answered, seconds=20)
     assert capfd.readouterr().err == ""

@@ -15,15 +15,20 @@ from tests.harness.kubernetes.api_rules import failure
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.system import SystemClock
-from bao_backup.managers.leader import DataRestoredError, OperatorLeader
+from bao_backup.managers.leader import DataRestoredError, ListAgainError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 
 #: By group; kopf looks for the last one, though it does not watch it.
 PLURALS = {
     "openbao.org": ["openbaoclusters", "openbaorestores"],
+    "kubebao.org": ["openbaoclusters", "openbaorestores"],
     "batch": ["jobs"],
     "apiextensions.k8s.io": ["customresourcedefinitions"],
 }
+
+
+#: How long anything may take, in seconds.
+PATIENCE = 120
 
 
 class WatchedApi:
@@ -34,10 +39,14 @@ class WatchedApi:
         #: Whether the CRD of clusters is installed.
         self.installed = True
         self.watched = 0
+        #: The groups whose CRDs are not installed.
+        self.missing = {"kubebao.org"}
 
     async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
         """Answer a request."""
         parts = [part for part in request.path.split("/") if part]
+        if self.missing & set(parts):
+            return web.json_response(failure(404), status=404)
         if len(parts) < 4:
             return web.json_response(self._discovery(parts))
         if parts[-1] == CLUSTERS[1] and not self.installed:
@@ -51,12 +60,12 @@ class WatchedApi:
         if parts[-1] == "api":
             return {"versions": ["v1"]}
         if parts[-1] == "apis":
-            return {"groups": [self._group(name) for name in PLURALS]}
+            return {"groups": [self._group(name) for name in PLURALS if name not in self.missing]}
         plurals = PLURALS[parts[1]] if parts[0] == "apis" else ["namespaces"]
         return {"resources": [self._resource(name) for name in plurals]}
 
     def _group(self, name: str) -> dict[str, object]:
-        number = "v1alpha1" if name == "openbao.org" else "v1"
+        number = "v1alpha1" if name.endswith("bao.org") else "v1"
         version = {"groupVersion": f"{name}/{number}", "version": number}
         return {"name": name, "versions": [version], "preferredVersion": version}
 
@@ -69,17 +78,17 @@ class WatchedApi:
         response = web.StreamResponse()
         await response.prepare(request)
         if plural != CLUSTERS[1]:
-            await asyncio.sleep(60)
+            await asyncio.sleep(PATIENCE)
             return response
         self.watched += 1
         await until(lambda: not self.installed)
         return response
 
 
-async def until(what: object, seconds: float = 20) -> None:
+async def until(what: object) -> None:
     """Wait until `what()` is true."""
     assert callable(what)
-    async with asyncio.timeout(seconds):
+    async with asyncio.timeout(PATIENCE):
         while not what():  # noqa: ASYNC110 - another task makes it so
             await asyncio.sleep(0.02)
 
@@ -106,7 +115,7 @@ def test_older_data_of_the_api_server_end_it() -> None:
     api.objects.put(CLUSTERS, cluster())
 
     async def whole() -> None:
-        async with served(api.handle) as url, client_of(url) as client:
+        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
             leader = leader_of(client, url, io.StringIO(), check_data_every=0.05)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
@@ -114,7 +123,7 @@ def test_older_data_of_the_api_server_end_it() -> None:
             await asyncio.sleep(0.5)
             assert not managing.done()
             api.objects.restore_data()
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(PATIENCE):
                 with pytest.raises(DataRestoredError):
                     await managing
 
@@ -128,7 +137,7 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
     api.objects.put(kind, cluster())
 
     async def whole() -> None:
-        async with served(api.handle) as url, client_of(url) as client:
+        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
             leader = leader_of(client, url, log)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
@@ -140,7 +149,7 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
             api.objects.put(kind, again | {"metadata": again["metadata"] | {"name": "new"}})
             api.installed = True
             await until(lambda: api.watched == 2)
-            assert [each.name for each in leader.figures()] == ["new"]
+            await until(lambda: [each.name for each in leader.figures()] == ["new"])
             assert not managing.done()
             managing.cancel()
             await asyncio.gather(managing, return_exceptions=True)
@@ -149,3 +158,22 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
     assert "openbaoclusters" in next(
         line for line in log.getvalue().splitlines() if "KubernetesMissing" in line
     )
+
+
+def test_a_group_that_is_installed_later_ends_it() -> None:
+    """A new leader then lists and watches both groups."""
+    api = WatchedApi()
+    api.objects.put(CLUSTERS, cluster())
+
+    async def whole() -> None:
+        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
+            leader = leader_of(client, url, io.StringIO(), check_data_every=0.05)
+            await leader.begin()
+            managing = asyncio.create_task(leader.manage())
+            await until(lambda: api.watched == 1)
+            api.missing.clear()
+            async with asyncio.timeout(PATIENCE):
+                with pytest.raises(ListAgainError, match=r"kubebao\.org/v1alpha1 are served now"):
+                    await managing
+
+    asyncio.run(whole())

@@ -30,9 +30,9 @@ def processes_of(site: Site) -> int:
     """How many executors that write below this state folder live now."""
     mark = f"BACKUP_RESULT_PATH={site.state}".encode()
     found = 0
-    for entry in Path("/proc").glob("[0-9]*/environ"):
+    for entry in Path("/proc").glob("[0-9]*"):
         try:
-            found += mark in entry.read_bytes()
+            found += mark in (entry / "environ").read_bytes()
         except OSError:
             continue  # it ended just now, or is not ours
     return found
@@ -130,7 +130,8 @@ def test_rest(site: Site) -> None:
             "all to be seen", lambda: all(site.status(f"bao-{n}").next_scheduled_backup for n in range(20))
         )
         time.sleep(1)
-        files = {path: path.stat() for path in site.state.rglob("*")}
+        # SQLite's readers leave marks in its shared memory.
+        files = {path: path.stat() for path in site.state.rglob("*") if not path.name.endswith("-shm")}
         before = cpu_seconds(manager.pid)
         time.sleep(4)
         used = cpu_seconds(manager.pid) - before
@@ -195,6 +196,7 @@ def test_full_disk(site: Site, runtime: LocalRuntime) -> None:
     observed, _ = asyncio.run(runtime.observe(UID))
     assert observed.status.last_handled_manual_trigger == request
     assert len(site.run_logs()) == 1
+    site.until("the run's end", lambda: not runtime.executors.is_under_way(*runtime.runs.open()))
 
 
 def test_slots_of_a_full_disk_are_missed(site: Site) -> None:
@@ -213,4 +215,5 @@ def test_slots_of_a_full_disk_are_missed(site: Site) -> None:
     assert observed.status.consecutive_failures == 3
     assert observed.status.last_failure_reason == "SlotMissed"
     assert len(site.run_logs()) == 1
+    site.until("the run's end", lambda: not runtime.executors.is_under_way(*runtime.runs.open()))
     runtime.close()

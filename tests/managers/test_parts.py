@@ -5,8 +5,6 @@ from __future__ import annotations
 import asyncio
 import io
 import json
-import urllib.error
-import urllib.request
 from collections.abc import Mapping
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
@@ -15,6 +13,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 from tests.contracts.runtime.runtimes import a_run
+from tests.harness import client
 from tests.managers.site import UID, Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -49,12 +48,8 @@ class SetClock:
 
 def get(url: str) -> tuple[int, str]:
     """Status and body of a page."""
-    try:
-        with urllib.request.urlopen(url, timeout=5) as answer:
-            return answer.status, answer.read().decode()
-    except urllib.error.HTTPError as error:
-        with error:
-            return error.code, error.read().decode()
+    answer = client.request("GET", url)
+    return answer.status, answer.body.decode()
 
 
 # --- probes ------------------------------------------------------------------------------------

@@ -11,8 +11,8 @@ from datetime import datetime
 
 import pytest
 from msgspec.structs import replace
-from tests.managers.serving import ask, command, serving
-from tests.managers.site import SELDOM, UID, Site
+from tests.managers.serving import TIMEOUT, ask, command, serving
+from tests.managers.site import UID, Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.adapters.local.clusters import Clusters
@@ -20,6 +20,7 @@ from bao_backup.adapters.local.database import DATABASE, Database
 from bao_backup.cli.commands.serve import serve_command
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Attempt, WaitingSlot
+from bao_backup.core.schedule.duration import parse_duration
 
 pytestmark = pytest.mark.servers  # processes of their own, several a test
 
@@ -38,7 +39,7 @@ def test_probes(site: Site) -> None:
     with serving(site) as manager:
         assert manager.get("/healthz") == (200, "ok\n")
         assert manager.get("/readyz") == (200, "ready\n")
-        status, body = manager.get("/")
+        status, body = manager.get("/nothing")
         assert status == 404
         assert "/metrics" in body
         assert "managing 0 clusters" in site.log.read_text()
@@ -72,7 +73,8 @@ def test_metrics(site: Site, server: DevelopmentServer) -> None:
         assert last is not None
         assert done["openbao_backup_last_success_timestamp"] == pytest.approx(last.time.timestamp())
         assert done["openbao_backup_last_size_bytes"] == last.size > 1_000_000
-        assert 0 < done["openbao_backup_last_duration_seconds"] < 20
+        assert done["openbao_backup_last_duration_seconds"] == parse_duration(last.duration).total_seconds()
+        assert done["openbao_backup_last_duration_seconds"] > 0
         assert done["openbao_backup_last_attempt_timestamp"] <= last.time.timestamp()
         assert done["openbao_backup_success_total"] == 2
         assert done["openbao_backup_retention_deleted_total"] == 1
@@ -119,20 +121,22 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
             stdout=subprocess.PIPE,
             text=True,
         )
-        second = ask(site, "trigger", "--wait", "bao")
-        keys = {first.communicate(timeout=60)[0].strip(), second.stdout.strip()}
-        assert (first.returncode, second.returncode, len(keys)) == (0, 0, 2)
-        for key in keys:
-            assert json.loads((site.store / f"{key}.json").read_text())["trigger"] == "Manual"
+        second = ask(site, "trigger", "--wait", "--class", "pre-upgrade", "bao")
+        keys = (first.communicate(timeout=TIMEOUT)[0].strip(), second.stdout.strip())
+        assert (first.returncode, second.returncode) == (0, 0)
+        assert ["/pre-upgrade-" in key for key in keys] == [False, True]
+        receipts = [json.loads((site.store / f"{key}.json").read_text()) for key in keys]
+        assert [receipt["trigger"] for receipt in receipts] == ["Manual", "PreUpgrade"]
         server.cluster.revoke(site.token)
         refused = ask(site, "trigger", "--wait", "bao")
         assert refused.returncode in {2, 4}
         assert "TokenUnknown" in refused.stderr
         assert len(refused.stderr.splitlines()) == 2
-        site.configure(site.document())
-        site.until("the last run", lambda: SELDOM in site.row().document and not site.row().lock)  # type: ignore[union-attr]
+        site.stop_the_schedule()
         server.cluster.seal(server.node)
-        late = ask(site, "trigger", "--wait", "--timeout", "2", "bao")
+        site.ask()
+        site.until("the seal", lambda: (waiting := site.status().waiting) and "sealed" in waiting.message)
+        late = ask(site, "trigger", "--wait", "--timeout", "1", "bao")
         assert late.returncode == 7
         assert "sealed" in late.stderr
 
@@ -159,6 +163,7 @@ def test_status(site: Site) -> None:
     (site.config / "broken.yaml").write_text("a: [")
     with serving(site):
         site.until("both", lambda: site.status("other").conditions and site.status().conditions)
+        site.until_event("InvalidDocument", name="other")
         table = ask(site, "status", "--events", "5")
         assert table.returncode == 0
         lines = table.stdout.splitlines()
@@ -182,7 +187,8 @@ def test_a_folder_that_loses_its_documents(site: Site) -> None:
         site.until("the cluster", lambda: site.status().next_scheduled_backup)
         assert "openbao_backup_manager_ready 1.0" in manager.get("/metrics")[1]
         path.unlink()
-        site.until("the warning", lambda: "NoDocuments" in site.log.read_text())
+        site.until("its removal", lambda: not site.status().next_scheduled_backup)
+        assert "NoDocuments" in site.log.read_text()
         assert "default/bao DocumentRemoved: its document was removed" in site.log.read_text()
         told = ask(site, "status")
         assert f"there is no OpenBaoCluster document in {site.config}" in told.stderr
@@ -214,12 +220,12 @@ def test_a_disk_that_is_not_mounted_any_more(site: Site) -> None:
     site.configure(site.document(schedule="@every 2s"))
     with serving(site):
         site.until("a backup", lambda: site.status().successful_backups)
-        site.configure(site.document())
-        site.until_settled()
+        site.stop_the_schedule()
         site.store.rename(site.store.with_name("unmounted"))
         site.store.mkdir()
         site.configure(site.document(schedule="@every 2s"))
-        site.until("the failure", lambda: site.status().last_failure_reason == "BackupsMissing")
+        # Not the status: after a slow run, that shows the slots that were missed meanwhile.
+        site.until_event("BackupFailed", "BackupsMissing: ")
         assert site.files() == []
         assert ask(site, "trigger", "bao", "--wait").returncode == 0
         site.until("the next slot's backup", lambda: len(site.backups()) > 1)

@@ -28,7 +28,7 @@ def test_a_new_document(site: Site) -> None:
     site.configure(site.document(checkOnCreate=True))
     with serving(site) as manager:
         site.until("the verdict", lambda: verdict(site) == "True")
-        assert [event.message for event in site.events() if event.reason == "ConfigurationProven"]
+        assert site.until_event("ConfigurationProven").message
         assert site.files() == []
         metrics = manager.metrics()
         assert metrics["openbao_backup_success_total"] == metrics["openbao_backup_failure_total"] == 0
@@ -50,9 +50,7 @@ def test_a_change_for_the_worse_and_back(site: Site) -> None:
         assert found.reason == "BucketNotFound"
         assert found.message.startswith("write: ")
         assert "create it" in found.message
-        assert [
-            event for event in site.events() if event.reason == "ConfigurationNotProven" and event.warning
-        ]
+        assert site.until_event("ConfigurationNotProven").warning
         site.configure(site.document(checkOnCreate=True))
         site.until("the verdict", lambda: verdict(site) == "True")
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.process import OBEYS_FILE_MODES
-from tests.managers.serving import ask, command, serving
+from tests.managers.serving import TIMEOUT, ask, command, serving
 from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -24,19 +24,19 @@ def test_waits_for_runs(site: Site, server: DevelopmentServer) -> None:
     """SIGTERM waits for a run, starts no other, keeps the probes working, and records its end."""
     server.rate = 1
     site.configure(site.document(), site.document("other"))
-    with serving(site, "--grace", "60") as manager:
+    with serving(site, "--grace", "600") as manager:
         site.until("both", lambda: site.row() and site.row("other"))
         site.ask()
         site.until("the stream", site.streams)
         manager.process.terminate()
-        site.until("it waits", lambda: "waiting up to 60 s for 1 runs" in site.log.read_text())
+        site.until("it waits", lambda: "waiting up to 600 s for 1 runs" in site.log.read_text())
         site.ask("other")
         site.until("the other to be refused", lambda: site.status("other").waiting)
         assert manager.get("/healthz")[0] == 200
         assert manager.get("/readyz")[0] == 503
         assert site.status("other").waiting.reason == "ManagerStopping"  # type: ignore[union-attr]
         server.rate = 0
-        assert manager.process.wait(timeout=30) == 0
+        assert manager.process.wait(TIMEOUT) == 0
     assert site.status().successful_backups == 1
     assert len(site.backups()) == 1
     assert site.backups("other") == []
@@ -49,7 +49,7 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
     """After the grace period, or at a second signal, runs abort: nothing is visible, and it is reported."""
     server.rate = 1
     site.configure(site.document())
-    with serving(site, "--grace", "60" if hurry else "0.5") as manager:
+    with serving(site, "--grace", "600" if hurry else "0.5") as manager:
         site.until("the cluster", site.row)
         site.ask()
         site.until("the stream", site.streams)
@@ -57,7 +57,7 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
         if hurry:
             site.until("it waits", lambda: "waiting up to" in site.log.read_text())
             manager.process.send_signal(signal.SIGINT)
-        assert manager.process.wait(timeout=30) == 0
+        assert manager.process.wait(TIMEOUT) == 0
     assert site.files() == []
     status = site.status()
     assert status.last_failure_reason == "Interrupted"
@@ -141,7 +141,7 @@ def test_wrong_usage(site: Site, options: list[str], words: str) -> None:
     line = command(
         "serve", "--config", site.config, "--state", site.state, "--listen", "127.0.0.1:0", *options
     )
-    done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=TIMEOUT)
     assert done.returncode == 1
     assert len(done.stderr.splitlines()) == 1
     assert words in done.stderr.lower().replace("host:port", "HOST:PORT")
@@ -151,7 +151,7 @@ def test_second_manager(site: Site) -> None:
     """A second manager with the same state folder is refused, and the first continues."""
     with serving(site) as manager:
         line = command("serve", "--config", site.config, "--state", site.state, "--listen", "127.0.0.1:0")
-        done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=TIMEOUT)
         assert done.returncode == 1
         assert "AnotherManager" in done.stderr
         assert len(done.stderr.splitlines()) == 1
@@ -175,7 +175,7 @@ def test_permissions(site: Site, what: str, mode: int, words: str) -> None:
     line = [*program, "serve", "--config", str(site.config), "--state", str(site.state)]
     folder.chmod(mode)
     try:
-        done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(line, check=False, capture_output=True, text=True, timeout=TIMEOUT)
     finally:
         folder.chmod(0o700)
     assert done.returncode == 1, done.stderr

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.world import finish, plain_environment, start
+from tests.managers.serving import TIMEOUT
 from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -80,7 +81,7 @@ def test_a_restore_that_is_killed_holds_nothing_up(site: Site) -> None:
     """The manager releases its lock."""
     with site.start():
         site.until("the cluster to be known", site.row)
-        killed = subprocess.run([sys.executable, "-c", KILLED, str(site.state)], check=False, timeout=60)
+        killed = subprocess.run([sys.executable, "-c", KILLED, str(site.state)], check=False, timeout=TIMEOUT)
         assert killed.returncode == -signal.SIGKILL
         site.until("the lock to be given back", lambda: (row := site.row()) and row.lock is None)
         site.ask()

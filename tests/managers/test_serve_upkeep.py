@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 from tests.harness import build
 from tests.managers.serving import ask, serving
@@ -28,13 +30,13 @@ def test_backups_are_read_again(site: Site) -> None:
         site.until("the verdict", lambda: verdict(site) == "True")
         assert manager.metrics()["openbao_backup_scrub_success"] == 1
         (body,) = (site.store / name for name in site.files() if name.endswith(".snap"))
-        body.write_bytes(body.read_bytes()[:-1])
+        os.truncate(body, body.stat().st_size - 1)
+        site.until("the damage", lambda: any(".damaged-" in name for name in site.files()))
         site.until("the failure", lambda: verdict(site) == "False")
-        site.until("the warning", lambda: any(e.reason == "ScrubFailed" and e.warning for e in site.events()))
+        assert site.until_event("ScrubFailed").warning
         metrics = manager.metrics()
         assert metrics["openbao_backup_scrub_success"] == 0
         assert metrics["openbao_backup_success_total"] == 1, "a scrub is no backup"
-        assert any(".damaged-" in name for name in site.files())
         assert manager.end() == 0
 
 
@@ -50,6 +52,7 @@ def test_backups_are_restored(site: Site) -> None:
         assert status.last is not None
         assert (status.last.outcome, status.last_backup_count) == ("Passed", 1)
         assert manager.metrics()["openbao_backup_drill_success"] == 1
+        assert "recovered in " in manager.get("/")[1]
         assert any(".drilled-" in name for name in site.files())
         assert manager.end() == 0
 
@@ -66,8 +69,9 @@ def test_backups_are_copied(site: Site) -> None:
         site.until("the verdict", lambda: verdict(site, "BackupsCopied") == "True")
         assert manager.metrics()["openbao_backup_copy_success"] == 1
         second.rename(second.with_name("lost"))
-        site.until("the failure", lambda: verdict(site, "BackupsCopied") == "False")
-        site.until("the warning", lambda: any(e.reason == "CopyFailed" and e.warning for e in site.events()))
+        # A copy that is under way may fail for another reason.
+        assert site.until_event("CopyFailed", "BucketNotFound: ").warning
+        assert verdict(site, "BackupsCopied") == "False"
         assert manager.metrics()["openbao_backup_copy_success"] == 0
-        assert "copy: BucketNotFound" in ask(site, "status").stdout
+        assert "CopyFailed: the last copy failed; BucketNotFound" in ask(site, "status").stdout
         assert manager.end() == 0

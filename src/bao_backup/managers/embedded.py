@@ -12,7 +12,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import Database
+from bao_backup.adapters.local.database import Access, Database
+from bao_backup.adapters.local.published import PublishedFindings
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.names import run_nonce
@@ -20,12 +21,15 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.server import LeaderError
+from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings, writes_refused
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.environment import to_environment
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
+from bao_backup.managers.health import HealthBoard
+from bao_backup.managers.local_health import LocalClusters
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 from bao_backup.managers.watched_files import WatchedFiles
@@ -42,7 +46,7 @@ ALIVE_WITHIN = 30.0
 
 def figures_of(database_file: Path) -> list[ClusterFigures]:
     """The figures of every cluster. Uses its own database connection, so any thread may call it."""
-    with closing(Database(database_file)) as database:
+    with closing(Database(database_file, Access.READ)) as database:
         return [
             ClusterFigures(
                 namespace=row.namespace,
@@ -99,6 +103,7 @@ class LocalManager:
         )
         clock = SystemClock()
         self.loop = Manager(partial(reconcile, wrap(self.runtime), clock), clock, self._log_error)
+        self.health = HealthBoard(clock)
         self._began = False
         if self.runtime.database.was_empty:
             message = (
@@ -106,6 +111,9 @@ class LocalManager:
                 " the history of runs is lost, but no backup"
             )
             log.write(message, reason="StateLost", warning=True)
+        if copy := self.runtime.database.copy:
+            message = f"the manager's state was migrated; {copy} is the earlier one, for going back"
+            log.write(message, reason="StateMigrated")
         self._writable = True
 
     def close(self) -> None:
@@ -174,10 +182,11 @@ class LocalManager:
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, ask)
         self._take_documents()
+        self.health.source = LocalClusters(self.runtime)
+        self._began = True
         self._log.write(
             f"managing {count_in_words(len(self.runtime.documents.entries), 'cluster')} of {self._files.path}"
         )
-        self._began = True
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.loop.run(ended))
             polling = tasks.create_task(self._poll())
@@ -190,6 +199,7 @@ class LocalManager:
                 polling.cancel()
 
     async def _poll(self) -> None:
+        published = PublishedFindings(self.runtime.database.file.parent)
         while True:
             try:
                 self._take_documents()
@@ -202,16 +212,24 @@ class LocalManager:
                 wrapped = InternalError("look for changes", f"{type(error).__name__}: {error}")
                 wrapped.__cause__ = error
                 self._log_error("", wrapped)
+            published.write(self.health.own_findings())
             await asyncio.sleep(POLL_EVERY)
 
     def _check_state(self) -> None:
         """Check that the state can be written. Otherwise no run starts."""
         writable, database = self.runtime.database.is_writable(), self.runtime.database
         if writable is not self._writable:
-            message = f"the manager's state {database.file} can be written again"
+            message, findings = f"the manager's state {database.file} can be written again", []
             if not writable:
-                why = database.write_error.why if database.write_error else "its disk is full"
-                message = f"no run can start: the manager's state {database.file} cannot be written: {why}"
+                doing = f"write the manager's state {database.file}"
+                error = database.write_error or InternalError(
+                    doing, "its disk is full", hint="free some space"
+                )
+                message = (
+                    f"no run can start: the manager's state {database.file} cannot be written: {error.why}"
+                )
+                findings = [writes_refused(SystemClock().now(), error)]
+            self.health.report("state", findings)
             self._log.write(message, reason="StateNotWritable", warning=not writable)
         self._writable = writable
 
@@ -221,10 +239,13 @@ class LocalManager:
         if changes is None:
             return
         changed = self.runtime.take_documents(changes.contents, changes.complaints, changes.locate)
+        complaints = self.runtime.documents.complaints
         if not self.runtime.documents.entries:
-            message = f"there is no OpenBaoCluster document in {self._files.path}: no backup is scheduled"
+            message = f"{NO_DOCUMENTS} in {self._files.path}: no backup is scheduled"
             self._log.write(message, reason="NoDocuments", warning=True)
-            self.runtime.database.put_complaints((*self.runtime.documents.complaints, message))
+            complaints += (message,)
+            self.runtime.database.put_complaints(complaints)
+        self.health.report("files", file_findings(complaints, SystemClock().now()))
         self._files.taken(changes)
         self.loop.follow(self.runtime.managed())
         self.loop.nudge(changed)

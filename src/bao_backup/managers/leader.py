@@ -9,7 +9,7 @@ from functools import partial
 
 from kubernetes_asyncio.client import Configuration
 
-from bao_backup.adapters.kubernetes.api.client import CLUSTERS, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer
 from bao_backup.adapters.kubernetes.cache.restores import Place
@@ -24,7 +24,8 @@ from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesMissing
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
-from bao_backup.flows.manager.reconcile import reconcile, reconcile_restore
+from bao_backup.flows.manager.reconcile import reconcile_restore
+from bao_backup.managers.cluster_health import KubernetesClusters
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures, RestoreFigures
 from bao_backup.ports import Clock
@@ -41,15 +42,24 @@ CATCH_UP_STEP = 0.25
 FIRST_PAUSE, LONGEST_PAUSE = 1.0, 30.0
 #: Seconds until a namespace that could not be listed is tried again.
 RETRY_REFUSED_AFTER = 60.0
-#: How often to check whether the API server's data were restored from a backup, in seconds.
+#: How often to check whether the API server's data were restored from a backup, and whether another
+#: CRD was installed, in seconds.
 CHECK_DATA_EVERY = 300.0
 
 
-class DataRestoredError(Exception):
+class ListAgainError(Exception):
+    """The watches miss changes, so a new leader must list everything. The message has the cause."""
+
+    reason = "CrdInstalled"
+
+
+class DataRestoredError(ListAgainError):
     """The API server's data are older than before, as after a restore of etcd.
 
     Open watches report nothing until the versions have caught up, which may take days.
     """
+
+    reason = "DataRestored"
 
 
 class OperatorLeader:
@@ -84,7 +94,9 @@ class OperatorLeader:
         self._clock = clock
         self._log = log
         self._relist_requested = asyncio.Event()
+        self._retry_refused: asyncio.TimerHandle | None = None
         self._check_data_every = check_data_every
+        self._watched: frozenset[Kind] = frozenset()
         self._runtime = KubernetesRuntime(
             api,
             clock=clock,
@@ -94,9 +106,8 @@ class OperatorLeader:
             gone=self._cluster_gone,
             most_runs=most_runs,
         )
-        self._clusters = Manager(
-            partial(reconcile, self._runtime, clock), clock, self._log_error, at_once=AT_ONCE
-        )
+        self.source = KubernetesClusters(self._runtime, clock)
+        self._clusters = Manager(self.source.reconcile, clock, self._log_error, at_once=AT_ONCE)
         self._restore_runtime = KubernetesRestores(
             api,
             self._runtime,
@@ -115,6 +126,7 @@ class OperatorLeader:
 
     def _cluster_gone(self, uid: str) -> None:
         self._clusters.drop(uid)
+        self.source.forget(uid)
 
     def _restore_changed(self, uid: str) -> None:
         self._restores.add(uid)
@@ -128,6 +140,11 @@ class OperatorLeader:
     def alive_at(self) -> float:
         """When the slower of both loops last woke."""
         return min(self._clusters.alive_at, self._restores.alive_at)
+
+    @property
+    def writes(self) -> bool:
+        """Whether the API server accepts writes of the status, as far as is known."""
+        return not self._runtime.refusals.total
 
     def figures(self) -> list[ClusterFigures]:
         """The figures of each cluster, for metrics."""
@@ -167,6 +184,8 @@ class OperatorLeader:
     async def begin(self) -> None:
         """List everything, before anything is decided."""
         await self._list()
+        self._watched = self._runtime.cache.kinds
+        self.source.complete = True
         where = ", ".join(self._namespaces) if self._namespaces else "all namespaces"
         self._log.write(f"managing {count_in_words(len(self._runtime.cache.clusters), 'cluster')} in {where}")
         self._clusters.alive_at = self._restores.alive_at = self._clock.monotonic()
@@ -174,7 +193,7 @@ class OperatorLeader:
     async def manage(self) -> None:
         """Manage until a signal ends the watches, or this is cancelled.
 
-        Raises DataRestoredError when everything must be listed anew, by another leader.
+        Raises ListAgainError when everything must be listed anew, by another leader.
         """
         never = asyncio.Event()
         try:
@@ -203,7 +222,7 @@ class OperatorLeader:
             self._relist_requested.set()  # no event tells what was deleted meanwhile
         while True:
             try:
-                relist = self._relist_requested.set
+                relist, self._watched = self._relist_requested.set, self._runtime.cache.kinds
                 await watch(self._runtime.cache, self._configuration, self._namespaces, relist)
             except KubernetesMissingError:
                 await asyncio.sleep(FIRST_PAUSE)
@@ -228,13 +247,21 @@ class OperatorLeader:
         while True:
             await asyncio.sleep(self._check_data_every)
             try:
-                version = await self._api.data_version(CLUSTERS, next(iter(self._namespaces), ""))
+                await self._check_kinds()
+                kind = next(each for each in CLUSTER_KINDS if each in self._watched)
+                version = await self._api.data_version(kind, next(iter(self._namespaces), ""))
             except KubernetesError as error:
                 self._log_error("", error)
             else:
                 if newest and version != newest and not is_newer(version, newest):
-                    raise DataRestoredError
+                    raise DataRestoredError("the API server's data are older than before")
                 newest = version
+
+    async def _check_kinds(self) -> None:
+        """Have everything listed again if a kind is installed that is not watched."""
+        for kind in sorted({*CLUSTER_KINDS, *RESTORE_KINDS} - self._watched):
+            if await self._api.serves(kind):
+                self._relist_requested.set()
 
     async def _relist_on_request(self) -> None:
         while True:
@@ -242,6 +269,8 @@ class OperatorLeader:
             await asyncio.sleep(SETTLE)
             self._relist_requested.clear()
             await self._list()
+            if new := sorted(self._runtime.cache.kinds - self._watched):
+                raise ListAgainError(f"{new[0][1]} of {new[0][0]} are served now")
 
     async def _list(self) -> None:
         """List everything; repeats until the API server answers."""
@@ -251,11 +280,17 @@ class OperatorLeader:
                 refused = await self._runtime.begin(self._namespaces or ("",))
             except KubernetesError as error:
                 self._log_error("", error)
+                if not error.transient or pause == LONGEST_PAUSE:
+                    self.source.note_unlisted([error])
             else:
+                self.source.note_unlisted(list(refused.values()))
                 for refusal in refused.values():
                     self._log_error("", refusal)
+                if self._retry_refused is not None:
+                    self._retry_refused.cancel()
                 if refused:
-                    asyncio.get_running_loop().call_later(RETRY_REFUSED_AFTER, self._relist_requested.set)
+                    loop = asyncio.get_running_loop()
+                    self._retry_refused = loop.call_later(RETRY_REFUSED_AFTER, self._relist_requested.set)
                 return
             await asyncio.sleep(pause)
             pause = min(pause * 2, LONGEST_PAUSE)

@@ -1,4 +1,4 @@
-"""Metrics under the existing operator's names, made from the status at each request."""
+"""Metrics made from the status and the findings at each request, under the existing operator's names."""
 
 from __future__ import annotations
 
@@ -13,12 +13,19 @@ from prometheus_client.registry import Collector
 
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.finding import Finding, Severity, worst_of
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.health.state import LastBackup, last_backup_of
 from bao_backup.core.reconcile.backup.config_check import CONDITION
 from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
-from bao_backup.core.schedule.duration import parse_go_duration
+from bao_backup.core.schedule.duration import parse_duration
 
 LABELS = ("namespace", "name")
 READY = "openbao_backup_manager_ready"
+FINDING = "openbao_backup_finding"
+MANAGER_FINDING = "openbao_backup_manager_finding"
+FINDING_LABELS = ("code", "severity", "subject")
+_LEVELS = {None: 0, Severity.WARNING: 1, Severity.CRITICAL: 2}
 
 
 class RestoreFigures(NamedTuple):
@@ -45,11 +52,6 @@ class ClusterFigures(NamedTuple):
     #: None: this manager does not execute restores.
     restores: RestoreFigures | None = None
 
-    @property
-    def running(self) -> bool:
-        """Whether a run is under way."""
-        return self.status.attempt is not None and self.status.attempt.under_way
-
 
 #: name -> help, value of a cluster (None: unknown)
 GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
@@ -73,21 +75,24 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
         "Slots that failed since the last good backup.",
         lambda c: c.status.consecutive_failures,
     ),
-    "openbao_backup_in_progress": ("1 while a run is under way.", lambda c: float(c.running)),
+    "openbao_backup_in_progress": (
+        "1 while a run is under way.",
+        lambda c: last_backup_of(c.status) is LastBackup.RUNNING,
+    ),
     "openbao_backup_next_scheduled_timestamp": (
         "The next slot, in seconds since 1970.",
         lambda c: c.status.next_scheduled_backup.timestamp() if c.status.next_scheduled_backup else None,
     ),
     "openbao_backup_state": (
         "0: no backup yet, 1: the last one is good, 2: the last one failed, 3: one is under way.",
-        lambda c: state_of(c),  # noqa: PLW0108 - defined below
+        lambda c: last_backup_of(c.status),
     ),
     "openbao_backup_configuration_proven": (
         "1 if the last check of the configuration succeeded, 0 if it failed.",
         lambda c: verdict(c.status, CONDITION),
     ),
     "openbao_backup_inventory_dropped": (
-        "1 while the condition InventoryDropped is true: a backup holds far less than the one before it.",
+        "1 while the condition InventoryDropped is true: a backup has shrunk.",
         lambda c: verdict(c.status, "InventoryDropped"),
     ),
     "openbao_backup_retention_enforced": (
@@ -125,6 +130,23 @@ def _upkeep_gauges(kind: Upkeep) -> dict[str, tuple[str, Callable[[ClusterFigure
 
 for _kind in UPKEEP:
     GAUGES |= _upkeep_gauges(_kind)
+
+#: name -> help, value of each document, also of an invalid one (None: unknown)
+HEALTH_GAUGES: dict[str, tuple[str, Callable[[ClusterHealth], float | None]]] = {
+    "openbao_backup_health": (
+        "0: no finding, 1: warnings, 2: a critical finding.",
+        lambda c: _LEVELS[worst_of(c.findings)],
+    ),
+    "openbao_backup_overdue_timestamp_seconds": (
+        "When the next backup is overdue, in seconds since 1970.",
+        lambda c: c.deadline.end.timestamp() if c.deadline else None,
+    ),
+}
+#: name -> help
+FINDINGS = {
+    FINDING: "1 for each finding of a cluster, while it lasts.",
+    MANAGER_FINDING: "1 for each finding about the manager or its files, while it lasts.",
+}
 
 #: name -> help, value of a cluster (None: not counted by this manager)
 COUNTERS: dict[str, tuple[str, Callable[[ClusterFigures], int | None]]] = {
@@ -166,7 +188,7 @@ def _number(value: Callable[[ClusterFigures], float | None], cluster: ClusterFig
 def _seconds_of(duration: str) -> float | None:
     """The seconds. None for an invalid duration, which another program may have written."""
     try:
-        return parse_go_duration(duration).total_seconds() if duration else None
+        return parse_duration(duration).total_seconds() if duration else None
     except ConfigurationError:
         return None
 
@@ -177,19 +199,13 @@ def verdict(status: BackupStatus, type_: str) -> float | None:
     return {"True": 1.0, "False": 0.0}.get(condition.status) if condition is not None else None
 
 
-def state_of(cluster: ClusterFigures) -> float:
-    """The number of `openbao_backup_state`."""
-    if cluster.running:
-        return 3.0
-    if cluster.status.consecutive_failures:
-        return 2.0
-    return 1.0 if cluster.status.last_backup_time else 0.0
-
-
 class StatusCollector(Collector):
     """Makes the metrics from the figures at each request."""
 
-    def __init__(self, figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool) -> None:
+    def __init__(
+        self, figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool, fleet: Fleet | None
+    ) -> None:
+        self._fleet = fleet
         self._figures = figures
         self._ready = ready
 
@@ -208,10 +224,36 @@ class StatusCollector(Collector):
                 if (counted := _number(count, cluster)) is not None:
                     counter.add_metric((cluster.namespace, cluster.name), counted)
             yield counter
+        if self._fleet is not None:
+            yield from _health_metrics(self._fleet)
 
 
-def exposition(figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool = True) -> bytes:
+def _health_metrics(fleet: Fleet) -> Iterator[Metric]:
+    for name, (words, value) in HEALTH_GAUGES.items():
+        gauge = GaugeMetricFamily(name, words, labels=LABELS)
+        for cluster in fleet.clusters:
+            if (known := value(cluster)) is not None:
+                gauge.add_metric((cluster.namespace, cluster.name), known)
+        yield gauge
+    of_clusters = (((c.namespace, c.name), each) for c in fleet.clusters for each in c.findings)
+    yield _finding_metric(FINDING, LABELS, of_clusters)
+    yield _finding_metric(MANAGER_FINDING, (), (((), each) for each in fleet.findings))
+
+
+def _finding_metric(
+    name: str, labels: tuple[str, ...], findings: Iterable[tuple[tuple[str, ...], Finding]]
+) -> Metric:
+    gauge = GaugeMetricFamily(name, FINDINGS[name], labels=labels + FINDING_LABELS)
+    # Each series once: Prometheus refuses a repeated one.
+    for values in dict.fromkeys((*of, each.code, each.severity, each.subject) for of, each in findings):
+        gauge.add_metric(tuple(map(str, values)), 1)
+    return gauge
+
+
+def exposition(
+    figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool = True, fleet: Fleet | None = None
+) -> bytes:
     """The metrics in Prometheus' text format."""
     registry = CollectorRegistry()
-    registry.register(StatusCollector(figures, ready=ready))
+    registry.register(StatusCollector(figures, ready=ready, fleet=fleet))
     return generate_latest(registry)

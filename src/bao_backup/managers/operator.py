@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import AbstractContextManager, AsyncExitStack, nullcontext
 from typing import Any
 
 from kubernetes_asyncio.client import Configuration
@@ -14,8 +15,10 @@ from bao_backup.adapters.kubernetes.api.connection import open_client
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.lease import Lease
 from bao_backup.adapters.system import SystemClock
+from bao_backup.core.health.manager import writes_refused
 from bao_backup.core.values import Value
-from bao_backup.managers.leader import DataRestoredError, OperatorLeader
+from bao_backup.managers.health import HealthBoard
+from bao_backup.managers.leader import ListAgainError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 
@@ -66,6 +69,7 @@ class KubernetesManager:
         self._log = log
         self._most_runs = most_runs
         self._clock = SystemClock()
+        self.health = HealthBoard(self._clock)
         self._lease: Lease | None = None
         self._leading: OperatorLeader | None = None
         self._stop = asyncio.Event()
@@ -78,12 +82,12 @@ class KubernetesManager:
         return leading is None or self._clock.monotonic() - leading.alive_at < ALIVE_WITHIN
 
     def ready(self) -> bool:
-        """Whether it leads, or can take over: the API server answers."""
+        """Whether it leads and its writes are accepted, or it can take over: the API server answers."""
         if self._stop.is_set() or not self.alive():
             return False
         lease, names = self._lease, self._lease_names
         if self._leading is not None or lease is None or names is None:
-            return self._leading is not None
+            return self._leading is not None and self._leading.writes
         return lease.trouble is None and lease.holder not in {"", names.identity}
 
     @property
@@ -97,11 +101,17 @@ class KubernetesManager:
 
     # --- the program ----------------------------------------------------------------------------
 
-    async def run(self) -> None:
-        """Manage until SIGTERM or SIGINT. Runs are Jobs: they continue, and the next manager finds them."""
+    async def run(
+        self, beside: Callable[[KubernetesApi], AbstractContextManager[None]] = lambda _: nullcontext()
+    ) -> None:
+        """Manage until SIGTERM or SIGINT. Runs are Jobs: they continue, and the next manager finds them.
+
+        `beside` is entered for as long as the API server's client is open.
+        """
         self._log.capture("kopf", "kubernetes_asyncio", "aiohttp", "asyncio")
-        async with open_client(self._configuration) as client:
+        async with open_client(self._configuration) as client, AsyncExitStack() as stack:
             api = KubernetesApi(client)
+            stack.enter_context(beside(api))
             try:
                 while not self._stop.is_set():
                     self._handle_signals()
@@ -110,9 +120,11 @@ class KubernetesManager:
                             await self._unless_stopped(self._lead(api, None))
                         else:
                             await self._take_part(api, self._lease_names)
-                    except* DataRestoredError:
-                        message = "the API server's data are older than before: everything is listed again"
-                        self._log.write(message, reason="DataRestored", warning=True)
+                    except* ListAgainError as causes:
+                        for cause in causes.exceptions:
+                            reason = getattr(cause, "reason", ListAgainError.reason)
+                            message = f"{cause}: everything is listed again"
+                            self._log.write(message, reason=reason, warning=True)
             except ExceptionGroup as group:
                 raise group.exceptions[0] from group
         self._log.write("stopped; runs under way continue")
@@ -140,7 +152,15 @@ class KubernetesManager:
 
     async def _take_part(self, api: KubernetesApi, names: LeaseNames) -> None:
         """Wait for the Lease, manage while this replica has it, and release it at the end."""
-        lease = self._lease = Lease(api, names.namespace, names.name, names.identity, self._clock)
+        lease = self._lease = Lease(
+            api,
+            names.namespace,
+            names.name,
+            names.identity,
+            self._clock,
+            manages=self._namespaces,
+            findings=self.health.own_findings,
+        )
         self._log.write(f"waiting for the Lease {names.namespace}/{names.name} as {names.identity}")
         await self._unless_stopped(self._acquire(lease))
         if self._stop.is_set():
@@ -166,6 +186,8 @@ class KubernetesManager:
                 if trouble is not None and trouble.message != reported:
                     self._log.write(trouble.message, reason=trouble.reason, warning=True, error=trouble)
                 reported = trouble.message if trouble is not None else ""
+                refused = [trouble] if trouble is not None and not trouble.transient else []
+                self.health.report("lease", (writes_refused(self._clock.now(), each) for each in refused))
             waiting.result()
         finally:
             waiting.cancel()
@@ -185,6 +207,7 @@ class KubernetesManager:
         try:
             async with asyncio.TaskGroup() as tasks:
                 keeping = tasks.create_task(self._keep(lease)) if lease is not None else None
+                self.health.source = leading.source
                 await leading.begin()
                 self._leading = leading
                 await leading.manage()
@@ -192,7 +215,7 @@ class KubernetesManager:
                 if keeping is not None:
                     keeping.cancel()
         finally:
-            self._leading = None
+            self._leading = self.health.source = None
 
     async def _keep(self, lease: Lease) -> None:
         await lease.keep()

@@ -17,9 +17,19 @@ class DocumentSet(NamedTuple):
     """All documents at one moment."""
 
     documents: list[Document]
-    #: The problems of files that cannot be read.
+    #: The problems of files that cannot be read, and of documents with a mistyped kind.
     complaints: list[str]
     seen: dict[str, Signature]
+
+    @property
+    def warnings(self) -> list[str]:
+        """What YAML reads otherwise than the authors probably meant."""
+        return [
+            text
+            for document in self.documents
+            if not document.has_mistyped_kind
+            for text in _warnings_of(document)
+        ]
 
     @property
     def contents(self) -> list[dict[str, Any]]:
@@ -53,6 +63,7 @@ class WatchedFiles:
         document_files(path)
         self._taken: DocumentSet | None = None
         self._last: dict[str, Signature] = {}
+        self._warnings: list[str] = []
 
     def changes(self) -> DocumentSet | None:
         """The documents, if any file has changed since the last `taken`; None otherwise."""
@@ -71,12 +82,16 @@ class WatchedFiles:
         return changes if {str(file): _signature(file) for file in files} == seen else None
 
     def taken(self, changes: DocumentSet) -> None:
-        """Mark these documents as in force, and report new complaints."""
+        """Mark these documents as in force, and report new complaints and warnings."""
         before = self._taken.complaints if self._taken else []
         for complaint in changes.complaints:
             if complaint not in before:
                 self._complain(complaint)
-        self._taken = changes
+        warnings = changes.warnings
+        for warning in warnings:
+            if warning not in self._warnings:
+                self._complain(warning)
+        self._taken, self._warnings = changes, warnings
 
     def _read(self, files: list[Path], complaints: list[str], seen: dict[str, Signature]) -> DocumentSet:
         documents: list[Document] = []
@@ -86,7 +101,13 @@ class WatchedFiles:
                 documents += read_documents(file)
             except ConfigurationError as error:
                 complaints.append(error.message)
+        # Like an unreadable file, such a document may be that of a cluster, which must stay in force.
+        complaints += [text for each in documents if each.has_mistyped_kind for text in _warnings_of(each)]
         return DocumentSet(documents, complaints, seen)
+
+
+def _warnings_of(document: Document) -> list[str]:
+    return [f"{each.path}: {each.expected}" for each in document.warnings()]
 
 
 def _signature(file: Path) -> Signature:

@@ -9,6 +9,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -22,7 +23,6 @@ from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import DATABASE, SCHEMA_VERSION, Database
 from bao_backup.adapters.local.events import KEPT_EVENTS, EventRow, Events
 from bao_backup.adapters.local.exclusive import hold, manager_runs
-from bao_backup.adapters.local.file_lock import PAUSE
 from bao_backup.adapters.local.requests import KEPT_REQUESTS, TriggerRequests
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.local.runs import RunTable
@@ -213,10 +213,17 @@ def test_looking_disturbs_no_claim(tmp_path: Path) -> None:
     os.close(claim)
     looking = os.open(tmp_path / "run" / "claim", os.O_RDWR)
     fcntl.flock(looking, fcntl.LOCK_EX)
-    done_looking = threading.Timer(PAUSE / 2, os.close, [looking])
-    done_looking.start()
-    claim = folder.claim()
-    done_looking.join()
+
+    def done_looking(_frame, event, called):
+        if (event, called) == ("c_call", time.sleep):  # the claim pauses; a timer might be too late
+            fcntl.flock(looking, fcntl.LOCK_UN)
+
+    sys.setprofile(done_looking)
+    try:
+        claim = folder.claim()
+    finally:
+        sys.setprofile(None)
+        os.close(looking)
     assert claim is not None
     os.close(claim)
 

@@ -148,7 +148,7 @@ def test_expressions_mean_what_cron_means(expression: str, moment: str, expected
         "0 3 1 * */2",
         "@reboot",
         "@every",
-        "@every 1d",
+        "@every 1y",
         "@every 0s",
         "@every 500ms",
         "@every 1.5s",

@@ -9,13 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.duration import format_duration, parse_go_duration
+from bao_backup.core.schedule.duration import format_duration, parse_duration
 
 
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
         ("168h", timedelta(days=7)),
+        ("1w2d3h", timedelta(days=9, hours=3)),
         ("1h30m", timedelta(minutes=90)),
         ("1.5h", timedelta(minutes=90)),
         (".5s", timedelta(milliseconds=500)),
@@ -32,18 +33,34 @@ from bao_backup.core.schedule.duration import format_duration, parse_go_duration
     ],
 )
 def test_go_syntax_is_read(text: str, expected: timedelta) -> None:
-    """Text that Go's time.ParseDuration accepts means the same here."""
-    assert parse_go_duration(text) == expected
+    """Text that Go's time.ParseDuration accepts means the same here, and days and weeks may come first."""
+    assert parse_duration(text) == expected
 
 
 @pytest.mark.parametrize(
     "text",
-    ["", "7d", "2w", "1", "h", "1 h", "1h ", "1h-30m", "1.h.", "1e3s", "٣h", "1H", "9999999h", "1h" * 60],
+    [
+        "",
+        "1y",
+        "1M",
+        "1d1w",
+        "1",
+        "h",
+        "1 h",
+        "1h ",
+        "1h-30m",
+        "1.h.",
+        "1e3s",
+        "٣h",
+        "1H",
+        "9999999h",
+        "1h" * 60,
+    ],
 )
 def test_anything_else_is_refused_with_an_example(text: str) -> None:
-    """There is no unit for days or weeks, and the error lists the valid units."""
-    with pytest.raises(ConfigurationError, match=r"168h|292 years"):
-        parse_go_duration(text)
+    """There is no unit for months or years, and the error lists the valid units."""
+    with pytest.raises(ConfigurationError, match=r"1h30m|292 years"):
+        parse_duration(text)
 
 
 @pytest.mark.parametrize(
@@ -66,14 +83,14 @@ def test_durations_are_written_for_people(duration: timedelta, expected: str) ->
 @given(st.timedeltas(timedelta(days=-100_000), timedelta(days=100_000)))
 def test_what_is_written_is_read_as_the_same(duration: timedelta) -> None:
     """To the microsecond."""
-    assert parse_go_duration(format_duration(duration)) == duration
+    assert parse_duration(format_duration(duration)) == duration
 
 
 @given(st.text(max_size=20))
 def test_no_text_surprises_the_reader(text: str) -> None:
     """The result is a duration, or a ConfigurationError that says what is expected."""
     try:
-        parse_go_duration(text)
+        parse_duration(text)
         why = "expected, and found"
     except ConfigurationError as error:
         why = error.why

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+from tests.harness.process import SLOWER
 from tests.managers.site import SELDOM, Site
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -103,7 +104,7 @@ class Stage:
             stop = asyncio.Event()
             running = asyncio.create_task(manager.run(stop))
             try:
-                async with asyncio.timeout(20):
+                async with asyncio.timeout(30 * SLOWER):
                     await play(manager)
             finally:
                 stop.set()

@@ -98,6 +98,10 @@ class Clusters:
         )
         return [_cluster(row) for row in rows]
 
+    def versions(self) -> dict[str, int]:
+        """The version of the status of each configured cluster, by uid."""
+        return dict(self._database.rows("SELECT uid, version FROM cluster WHERE state = 'configured'"))
+
     def leaving(self) -> set[str]:
         """The uids of those whose document was removed and that are not gone yet."""
         return {uid for (uid,) in self._database.rows("SELECT uid FROM cluster WHERE state = 'leaving'")}
@@ -123,12 +127,21 @@ class Clusters:
                 (to_json(status), to_json(lock), uid, version),
             ).rowcount
             attempt = status.attempt
-            if changed and status.accepted_trigger and attempt and attempt.trigger is Trigger.MANUAL:
-                number = status.accepted_trigger.removeprefix("request-")
+            if changed and status.accepted_trigger and attempt and attempt.trigger is not Trigger.SCHEDULED:
+                number = status.accepted_trigger.rpartition("-")[2]
                 self._database.change(
                     "UPDATE request SET run = ? WHERE uid = ? AND id = ? AND run IS NULL",
                     (attempt.name, uid, number),
                 )
+        return changed == 1
+
+    def save_lock(self, uid: str, version: int, lock: OperationLock | None) -> bool:
+        """As `save`, but leave the status as the manager wrote it: the manager may be of another release."""
+        with self._database.transaction():
+            changed = self._database.change(
+                "UPDATE cluster SET lock = ?, version = version + 1 WHERE uid = ? AND version = ?",
+                (to_json(lock), uid, version),
+            ).rowcount
         return changed == 1
 
 

@@ -1,62 +1,29 @@
 """The embedded manager's database: one SQLite file, in WAL mode, safe against a crash at any moment.
 
 Every change is a transaction that is on disk when it returns. Other processes (`trigger`, `status`) open
-the same file. Its tables are in `clusters.py`, `runs.py`, `requests.py` and `events.py`.
+the same file, and never migrate it. Its tables are in `schema.py`.
 """
 
 from __future__ import annotations
 
+import os
 import shutil
 import sqlite3
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
+from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from bao_backup.adapters.local.schema import IS_INCOMPLETE, SCHEMA_VERSION, migration_from
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: The file's name in the state folder.
 DATABASE = "state.db"
-
-_FIRST = """
-CREATE TABLE cluster (
-  uid TEXT PRIMARY KEY, namespace TEXT NOT NULL, name TEXT NOT NULL, state TEXT NOT NULL,
-  document TEXT NOT NULL, generation INTEGER NOT NULL,
-  status TEXT NOT NULL, lock TEXT, version INTEGER NOT NULL,
-  succeeded INTEGER NOT NULL DEFAULT 0, failed INTEGER NOT NULL DEFAULT 0,
-  dropped INTEGER NOT NULL DEFAULT 0
-) STRICT;
-CREATE INDEX locked_cluster ON cluster (uid) WHERE lock IS NOT NULL;
-CREATE TABLE run (
-  uid TEXT NOT NULL, name TEXT NOT NULL, begun TEXT NOT NULL,
-  deadline REAL NOT NULL, started INTEGER NOT NULL, forgotten INTEGER NOT NULL DEFAULT 0, result TEXT,
-  PRIMARY KEY (uid, name)
-) STRICT;
-CREATE INDEX open_run ON run (uid) WHERE forgotten = 0;
-CREATE TABLE request (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, uid TEXT NOT NULL, asked TEXT NOT NULL,
-  cleared INTEGER NOT NULL DEFAULT 0, run TEXT, result TEXT
-) STRICT;
-CREATE INDEX request_of ON request (uid, id);
-CREATE TABLE event (
-  id INTEGER PRIMARY KEY AUTOINCREMENT, uid TEXT NOT NULL, time TEXT NOT NULL,
-  reason TEXT NOT NULL, message TEXT NOT NULL, warning INTEGER NOT NULL
-) STRICT;
-CREATE INDEX event_of ON event (uid, id);
-CREATE TABLE complaint (words TEXT NOT NULL) STRICT;
-"""
-#: Statements from each version of the schema to the next. A new file has version 0.
-# A random part of backups' keys, so that nobody can predict them from the cluster's name.
-_SECOND = """
-CREATE TABLE secret (value TEXT NOT NULL) STRICT;
-INSERT INTO secret VALUES (lower(hex(randomblob(16))))
-"""
-_UPGRADES = (_FIRST, _SECOND)
-SCHEMA_VERSION = len(_UPGRADES)
 #: With less free space, in bytes, no run can start: its folder, its log and its status need some.
 LEAST_SPACE = 1 << 20
 #: The size of a test write that shows whether the disk has space again.
@@ -69,28 +36,44 @@ _MOVE_AWAY = (
 )
 
 
+class Access(StrEnum):
+    """What a process may do with the file. The values are SQLite's modes."""
+
+    #: Create and migrate it: only the manager, which holds the state folder.
+    MANAGE = "rwc"
+    #: Add a request or a lock.
+    WRITE = "rw"
+    READ = "ro"
+
+
 class Database:
     """The open file, for one thread.
 
     Attributes:
         was_empty: the file existed, and had no content: the manager's earlier status is lost.
+        copy: the file as it was before this process migrated it; None if it did not.
         write_error: why the last change failed; None when it succeeded.
 
     Raises ConfigurationError when the file cannot be opened, or a newer version of this program wrote it.
     """
 
-    def __init__(self, file: Path) -> None:
+    def __init__(self, file: Path, access: Access = Access.MANAGE) -> None:
         self.file = file
         self.was_empty = file.is_file() and file.stat().st_size == 0
+        self.copy: Path | None = None
         self.write_error: InternalError | None = None
         try:
-            self._connection = sqlite3.connect(file, isolation_level=None, timeout=BUSY_SECONDS)
+            self._connection = _connect(file, access)
         except sqlite3.Error as error:
             raise _not_opened(file, error) from error
         try:
-            self._write_ahead()
+            if access is Access.MANAGE:
+                self._write_ahead()
             self._connection.execute("PRAGMA synchronous = FULL")
-            self._upgrade()
+            if access is Access.MANAGE:
+                self._migrate()
+            else:
+                self._leave_unmigrated(access)
         except BaseException as error:
             self._connection.close()
             if isinstance(error, sqlite3.Error | InternalError):
@@ -117,24 +100,47 @@ class Database:
             else:
                 return
 
-    def _upgrade(self) -> None:
-        if self._schema_version() == SCHEMA_VERSION:
+    def _migrate(self) -> None:
+        if not self._migration():
             return
         with self.transaction():
-            found = self._schema_version()
-            if found > SCHEMA_VERSION:
-                raise ConfigurationError(
-                    f"open the manager's state {self.file}",
-                    f"its schema is version {found}, this bao-backup knows up to {SCHEMA_VERSION}",
-                    hint="use the bao-backup that wrote it, or a newer one",
-                )
-            for upgrade in _UPGRADES[found:]:
-                for statement in upgrade.split(";"):
-                    self.change(statement)
-            self.change(f"PRAGMA user_version = {SCHEMA_VERSION}")
+            # Read again: from here on nobody else writes, so the copy misses nothing.
+            version, migration = self._schema_version(), self._migration()
+            if version and migration:
+                self.copy = self.file.with_name(f"{self.file.name}.v{version}")
+                _copy(self.file, self.copy)
+            for statement in migration:
+                self.change(statement)
+
+    def _leave_unmigrated(self, access: Access) -> None:
+        """Read an older file from memory. One that no manager has filled yet has no clusters to write to."""
+        if (access is Access.READ and self._migration()) or self._schema_version() == 0:
+            with closing(self._connection) as file:
+                self._connection = sqlite3.connect(":memory:", isolation_level=None)
+                file.backup(self._connection)
+            for statement in self._migration():
+                self.change(statement)
+            self._connection.execute("PRAGMA query_only = ON")
+        elif self.rows(IS_INCOMPLETE):
+            raise ConfigurationError(
+                f"write the manager's state {self.file}",
+                "its manager is too old for this command",
+                hint="start serve of this version, which migrates the state",
+            )
+
+    def _migration(self) -> list[str]:
+        return migration_from(self._schema_version(), incomplete=bool(self.rows(IS_INCOMPLETE)))
 
     def _schema_version(self) -> int:
+        """The file's version. Raises ConfigurationError if it is newer than this program."""
         version: int = self.rows("PRAGMA user_version")[0][0]
+        if version > SCHEMA_VERSION:
+            raise ConfigurationError(
+                f"open the manager's state {self.file}",
+                f"its schema is version {version}, this bao-backup knows up to {SCHEMA_VERSION}",
+                hint="use the bao-backup that wrote it, or a newer one; to go back, stop the manager and put "
+                f"the copy {self.file.name}.v{SCHEMA_VERSION} in its place",
+            )
         return version
 
     @contextmanager
@@ -214,6 +220,40 @@ class Database:
 def to_json(value: Any) -> str | None:
     """The value as JSON; None stays None."""
     return None if value is None else msgspec.json.encode(value).decode()
+
+
+def _connect(file: Path, access: Access) -> sqlite3.Connection:
+    uri = f"{file.absolute().as_uri()}?mode={access}"
+    return sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_SECONDS)
+
+
+def _copy(file: Path, copy: Path) -> None:
+    """Copy the database with all that its WAL holds. The copy appears whole, or not at all."""
+    partial = copy.with_name(f"{copy.name}.partial")
+    try:
+        partial.unlink(missing_ok=True)
+        partial.touch(mode=0o600)
+        with closing(_connect(file, Access.READ)) as source:
+            source.execute("VACUUM INTO ?", (str(partial.absolute()),))
+        _sync(partial)
+        partial.replace(copy)
+        _sync(copy.parent)
+    except (OSError, sqlite3.Error) as error:
+        with suppress(OSError):  # report the first error
+            partial.unlink()
+        raise ConfigurationError(
+            f"copy the manager's state to {copy} before it is migrated",
+            (error.strerror or "failed").lower() if isinstance(error, OSError) else str(error),
+            hint="check the folder's permissions and free space, and start again; nothing was migrated",
+        ) from error
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _not_opened(file: Path, error: Exception) -> ConfigurationError:

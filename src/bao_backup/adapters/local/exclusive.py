@@ -14,7 +14,7 @@ def hold(folder: Path) -> int:
 
     Raises AnotherManagerError, and ConfigurationError when the folder cannot be used.
     """
-    doing = f"hold the state folder {folder}"
+    doing = f"hold the state directory {folder}"
     try:
         folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         descriptor = os.open(folder / "manager.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -37,7 +37,7 @@ def manager_runs(folder: Path) -> bool:
     except OSError as error:
         why = (error.strerror or "failed").lower()
         hint = "run it as the manager's user"
-        raise ConfigurationError(f"look at the state folder {folder}", why, hint=hint) from error
+        raise ConfigurationError(f"look at the state directory {folder}", why, hint=hint) from error
     try:
         return not take_lock(descriptor)
     finally:

@@ -7,7 +7,9 @@ from typing import NamedTuple
 
 from bao_backup.adapters.local.clusters import ClusterState
 from bao_backup.adapters.local.database import Database
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.request import request_for, trigger_of_request
 from bao_backup.core.run.result import decode_result
 
 #: The number of completed requests that are kept for each cluster.
@@ -24,15 +26,19 @@ class RequestRow(NamedTuple):
 
 
 class TriggerRequests:
-    """The table of requests. A request's value is "request-" and a number that is never used again."""
+    """The table of requests. A request's value ends with "request-" and a number that is never used again.
+
+    The column `asked` has the class before the time. A column of its own would need a migration, after which
+    the previous release could not open the file.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
-    def ask(self, uid: str) -> str:
+    def ask(self, uid: str, trigger: Trigger = Trigger.MANUAL) -> str:
         """Request a manual run; returns the request's value, or "" if the cluster has no document now."""
         with self._database.transaction():
-            asked = datetime.now(UTC).isoformat()
+            asked = request_for(trigger, datetime.now(UTC).isoformat())
             row = self._database.change(
                 "INSERT INTO request (uid, asked) SELECT uid, ? FROM cluster WHERE uid = ? AND state = ?",
                 (asked, uid, ClusterState.CONFIGURED.value),
@@ -44,13 +50,13 @@ class TriggerRequests:
                 " WHERE uid = ?1 ORDER BY id DESC LIMIT 1 OFFSET ?2)",
                 (uid, KEPT_REQUESTS),
             )
-        return f"request-{row.lastrowid}"
+        return request_for(trigger, f"request-{row.lastrowid}")
 
     def oldest(self, uid: str) -> str:
         """The value of the request that has waited longest. Empty if there is none."""
-        query = "SELECT id FROM request WHERE uid = ? AND cleared = 0 ORDER BY id LIMIT 1"
+        query = "SELECT id, asked FROM request WHERE uid = ? AND cleared = 0 ORDER BY id LIMIT 1"
         rows = self._database.rows(query, (uid,))
-        return f"request-{rows[0][0]}" if rows else ""
+        return request_for(trigger_of_request(rows[0][1]), f"request-{rows[0][0]}") if rows else ""
 
     def waiting(self) -> set[str]:
         """The uids of the clusters with an open request."""
@@ -59,12 +65,12 @@ class TriggerRequests:
     def clear(self, uid: str, value: str) -> None:
         """Mark a request as accepted."""
         with self._database.transaction():
-            number = value.removeprefix("request-")
+            number = value.rpartition("-")[2]
             self._database.change("UPDATE request SET cleared = 1 WHERE uid = ? AND id = ?", (uid, number))
 
     def get(self, uid: str, value: str) -> RequestRow | None:
         """The request; None when it was dropped, because its cluster has no document any more."""
-        number = value.removeprefix("request-")
+        number = value.rpartition("-")[2]
         rows = self._database.rows("SELECT run, result FROM request WHERE uid = ? AND id = ?", (uid, number))
         if not rows:
             return None

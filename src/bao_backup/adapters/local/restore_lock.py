@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
+from bao_backup.adapters.local.database import DATABASE, Access, Database
 from bao_backup.adapters.local.exclusive import manager_runs
 from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name, hold_claim
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
@@ -72,7 +72,7 @@ class RestoreLocks:
         """
         if not self._is_there():
             return 0
-        with closing(Database(self._state / DATABASE)) as database:
+        with closing(Database(self._state / DATABASE, Access.READ)) as database:
             rows = self._rows(Clusters(database))
         for row in rows:
             if restore_claim(self._state, row.uid).is_claimed():
@@ -87,7 +87,7 @@ class RestoreLocks:
         """
         if not self._is_there():
             return ""
-        with closing(Database(self._state / DATABASE)) as database:
+        with closing(Database(self._state / DATABASE, Access.READ)) as database:
             rows = self._rows(Clusters(database))
         claims = (restore_claim(self._state, row.uid) for row in rows)
         claim = next((claim for claim in claims if claim.is_claimed()), None)
@@ -105,7 +105,7 @@ class RestoreLocks:
         if not self._is_there():
             yield
             return
-        with closing(Database(self._state / DATABASE)) as database:
+        with closing(Database(self._state / DATABASE, Access.WRITE)) as database:
             clusters = Clusters(database)
             claims: dict[str, int] = {}
             try:
@@ -138,7 +138,7 @@ class RestoreLocks:
             if row is None:
                 return
             self._check(row)
-            if clusters.save(uid, row.version, row.status, lock):
+            if clusters.save_lock(uid, row.version, lock):
                 return
         raise self._blocked("the manager changes its database continuously", "try again")
 
@@ -201,7 +201,7 @@ def _release(clusters: Clusters, uid: str) -> None:
         row = clusters.get(uid)
         if row is None or row.lock is None or row.lock.holder != _holder():
             return
-        if clusters.save(uid, row.version, row.status, None):
+        if clusters.save_lock(uid, row.version, None):
             return
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import socket
 from collections.abc import Mapping
@@ -10,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bao_backup.cli.selection.manager import load
-from bao_backup.managers.http import serving_web
+from bao_backup.cli.selection.manager import load, page_option
+from bao_backup.cli.selection.notify import notify_options
+from bao_backup.managers.http import is_loopback, serving_web
 from bao_backup.managers.logs import LineLog
 
 if TYPE_CHECKING:  # --help must work without the Kubernetes libraries
@@ -90,8 +92,9 @@ ends the manager within seconds. Runs are Jobs, and continue.
     metavar="HOST:PORT",
     default="0.0.0.0:9180",
     show_default=True,
-    help="Address of /healthz, /readyz and /metrics.",
+    help="Address of /healthz, /readyz, /metrics and the status page.",
 )
+@page_option
 @click.option(
     "--log-format",
     type=click.Choice(["text", "json"]),
@@ -104,11 +107,18 @@ ends the manager within seconds. Runs are Jobs, and continue.
 )
 @click.option("--context", "kube_context", metavar="NAME", default="", help="Context of the kubeconfig.")
 @click.option("--verbose", "-v", is_flag=True, help="Log the details of errors.")
+@click.option(
+    "--notify-config-map",
+    metavar="NAME",
+    help="ConfigMap beside the Lease that remembers what was sent. Default: LEASE-notifications.",
+)
+@notify_options
 def operator_command(
     *,
     namespaces: tuple[str, ...],
     max_runs: int,
     listen: str,
+    page: bool | None,
     log_format: str,
     kubeconfig: str,
     kube_context: str,
@@ -117,9 +127,17 @@ def operator_command(
 ) -> None:
     """Schedule backups as Jobs on Kubernetes, until SIGTERM."""
     operating = load("bao_backup.managers.operator")
-    from bao_backup.adapters.kubernetes.api.connection import connect
+    from bao_backup.adapters.kubernetes.api.connection import connect, own_namespace
+    from bao_backup.adapters.kubernetes.runtime.ledger import LedgerConfigMap
+    from bao_backup.managers.notifications import Notifications
+    from bao_backup.managers.page import RememberingLog, StatusPage
 
-    log = LineLog(log_format, verbose=verbose)
+    with_page = is_loopback(listen) if page is None else page
+    log = (RememberingLog if with_page else LineLog)(log_format, verbose=verbose)
+
+    receivers = options["notify"].for_manager()
+    home = options["lease_namespace"] or own_namespace()
+    ledger = options["notify_config_map"] or f"{options['lease_name']}-notifications"
 
     async def manage() -> None:
         manager = operating.KubernetesManager(
@@ -130,11 +148,24 @@ def operator_command(
             log=log,
             most_runs=max_runs,
         )
+        status_page = None
+        if isinstance(log, RememberingLog):
+            status_page = StatusPage(manager.health.fleet, log.events, ["--kubernetes"], any_host=bool(page))
         with serving_web(
-            listen, alive=manager.alive, ready=manager.ready, figures=manager.figures
+            listen,
+            alive=manager.alive,
+            ready=manager.ready,
+            figures=manager.figures,
+            fleet=manager.health.fleet,
+            page=status_page,
         ) as address:
-            log.write(f"probes and metrics on http://{address}")
-            await manager.run()
+            log.write(f"{'status page, ' if status_page else ''}probes and metrics on http://{address}")
+            source = f"the operator {home}/{options['lease_name']}"
+            notifications = Notifications(receivers, source, manager.health, manager.alive, log)
+            # Each page of a list has thousands of short-lived objects, which would start full collections.
+            gc.freeze()
+            gc.set_threshold(20_000)
+            await manager.run(lambda api: notifications.sending(LedgerConfigMap(api, home, ledger)))
 
     asyncio.run(manage())
 

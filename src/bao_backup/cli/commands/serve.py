@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import click
 
 from bao_backup.adapters.local.database import DATABASE
+from bao_backup.adapters.notify.ledger_file import LedgerFile
 from bao_backup.cli.selection.cluster import secrets_beside, secrets_option
-from bao_backup.cli.selection.manager import state_option
+from bao_backup.cli.selection.manager import page_option, state_option
+from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.managers.embedded import LocalManager, figures_of
 from bao_backup.managers.folders import check_folders
-from bao_backup.managers.http import serving_web
+from bao_backup.managers.http import is_loopback, serving_web
 from bao_backup.managers.logs import LineLog
+from bao_backup.managers.notifications import Notifications
 
 EPILOG = """\b
 Examples:
@@ -43,8 +48,9 @@ runs; a second SIGTERM aborts them.
     metavar="HOST:PORT",
     default="127.0.0.1:9180",
     show_default=True,
-    help="Address of /healthz, /readyz and /metrics.",
+    help="Address of /healthz, /readyz, /metrics and the status page.",
 )
+@page_option
 @click.option(
     "--max-runs",
     type=click.IntRange(1, 1000),
@@ -58,7 +64,7 @@ runs; a second SIGTERM aborts them.
     type=Seconds(0, 86400),
     default=300.0,
     show_default=True,
-    help="How long to wait for runs after SIGTERM before they are aborted: seconds, or such as 2m.",
+    help="How long to wait for runs after SIGTERM before they are aborted: a duration, such as 30s or 2m.",
 )
 @click.option(
     "--log-format",
@@ -68,22 +74,26 @@ runs; a second SIGTERM aborts them.
     help="Format of the log.",
 )
 @click.option("--verbose", "-v", is_flag=True, help="Log the details of errors.")
-def serve_command(
+@notify_options
+def serve_command(  # noqa: PLR0913 - one for each option
     *,
     config: Path,
     secrets: Path | None,
     state: Path,
     listen: str,
+    page: bool | None,
     max_runs: int,
     grace: float,
     log_format: str,
     verbose: bool,
+    notify: NotifyOptions,
 ) -> None:
     """Schedule and execute backups without Kubernetes, until SIGTERM."""
     log = LineLog(log_format, verbose=verbose)
     secrets_folder = secrets_beside(config, secrets)
     if warning := check_folders(config=config, secrets=Path(secrets_folder), state=state):
         log.write(warning, warning=True)
+    receivers = notify.for_manager(secrets_folder)
     manager = LocalManager(
         config=config,
         secrets=secrets_folder,
@@ -92,11 +102,28 @@ def serve_command(
         grace=grace,
         most_runs=max_runs,
     )
+    status_page = None
+    if is_loopback(listen) if page is None else page:
+        from bao_backup.managers.page import StatusPage, stored_events
+
+        paths = {"--config": config, "--secrets": secrets, "--state": state}
+        options = [word for name, path in paths.items() if path for word in (name, str(path.absolute()))]
+        events = partial(stored_events, state / DATABASE)
+        status_page = StatusPage(manager.health.fleet, events, options, any_host=bool(page))
+    notifications = Notifications(
+        receivers, f"serve on {socket.gethostname()}", manager.health, manager.alive, log
+    )
     with (
         closing(manager),
+        notifications.sending(LedgerFile(state / "notifications.json")),
         serving_web(
-            listen, alive=manager.alive, ready=manager.ready, figures=lambda: figures_of(state / DATABASE)
+            listen,
+            alive=manager.alive,
+            ready=manager.ready,
+            figures=lambda: figures_of(state / DATABASE),
+            fleet=manager.health.fleet,
+            page=status_page,
         ) as address,
     ):
-        log.write(f"probes and metrics on http://{address}")
+        log.write(f"{'status page, ' if status_page else ''}probes and metrics on http://{address}")
         asyncio.run(manager.run())

@@ -7,7 +7,7 @@ at most one slot is open at any time, and after a long interruption at most one 
 Cron: minute, hour, day of month, month, day of week, with the rules of Debian's cron (names, ranges, lists,
 steps, L, #). If both day fields are restricted, one match is enough, unless one of them begins with a star.
 `?` in a day field is a star, and a leading `CRON_TZ=<zone>` or `TZ=<zone>` names the zone, as in Go's cron
-library. `@every <Go duration>` is also supported, and counts from the epoch in UTC. When the clocks change:
+library. `@every <duration>` is also supported, and counts from the epoch in UTC. When the clocks change:
 
 - A slot at set times (neither minute nor hour begins with a star) happens once a day: in a skipped
   hour at the first instant after it, in a doubled hour at the first of the two.
@@ -27,7 +27,7 @@ from cronsim import CronSim, CronSimError
 
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.duration import parse_go_duration
+from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
 
 _NAMED = {
@@ -73,6 +73,7 @@ class Schedule(Value, frozen=True, kw_only=True):
     identity: str = ""
 
     @classmethod
+    @lru_cache(maxsize=128)  # one decision asks for the same schedule several times
     def parse(
         cls, expression: str, time_zone: str = "UTC", jitter_seconds: int = 0, identity: str = ""
     ) -> Schedule:
@@ -227,7 +228,7 @@ def _split_zone(text: str, time_zone: str, doing: str) -> tuple[str, str]:
 
 
 def _every(text: str, doing: str) -> int:
-    interval = parse_go_duration(text.removeprefix(_EVERY).strip())
+    interval = parse_duration(text.removeprefix(_EVERY).strip())
     if interval < _SECOND or interval % _SECOND:
         raise ConfigurationError(doing, "expected whole seconds, 1 s or more, after @every")
     return interval // _SECOND

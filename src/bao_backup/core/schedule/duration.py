@@ -1,7 +1,7 @@
-"""Parses and formats Go durations ("168h", "1h30m", "1.5s"), as in documents.
+"""Parses and formats durations ("30d", "1h30m", "1.5s").
 
 The syntax is that of Go's `time.ParseDuration`: numbers with a unit each, units h, m, s, ms, us
-(or µs) and ns. Days and weeks are no units of it. Anything finer than a microsecond is cut off.
+(or µs) and ns. Weeks and days may come first. Less than a microsecond is cut off.
 """
 
 from __future__ import annotations
@@ -9,14 +9,12 @@ from __future__ import annotations
 import re
 from datetime import timedelta
 from decimal import Decimal
+from functools import lru_cache
 
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: The expected form, for error messages.
-EXPECTED_DURATION = (
-    'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no d or w: 7 days are "168h")'
-)
-_EXPECTED_WITH_DAYS = 'expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)'
+EXPECTED_DURATION = 'expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)'
 
 _MICROSECONDS = {
     "ns": Decimal("0.001"),
@@ -36,43 +34,33 @@ _LONGEST = timedelta(microseconds=(2**63 - 1) // 1000)
 _LONGEST_TEXT = 100
 
 
-def parse_go_duration(text: str) -> timedelta:
-    """Parse a Go duration. It may be zero or negative.
-
-    Raises:
-        ConfigurationError: `why` says what is expected.
-    """
-    if len(text) > _LONGEST_TEXT or not _WHOLE.fullmatch(text):
-        raise ConfigurationError(f"read the duration {text[:_LONGEST_TEXT]!r}", EXPECTED_DURATION)
-    total = sum((Decimal(number) * _MICROSECONDS[unit] for number, unit in _PART.findall(text)), Decimal(0))
-    if total > _LONGEST // timedelta(microseconds=1):
-        raise ConfigurationError(f"read the duration {text!r}", "expected at most 292 years")
-    duration = timedelta(microseconds=int(total))
-    return -duration if text.startswith("-") else duration
-
-
+@lru_cache(maxsize=128)
 def parse_duration(text: str) -> timedelta:
-    """Parse a duration from a command line: a Go duration, also with days and weeks ("3d", "2w", "1d12h").
+    """Parse a Go duration, also with days and weeks ("3d", "2w", "1d12h"). A day has 24 hours.
 
-    Documents only allow Go's syntax, so that the existing operator can read them.
+    It may be zero or negative.
 
     Raises:
         ConfigurationError: `why` says what is expected.
     """
     found = _DAYS.fullmatch(text) if len(text) <= _LONGEST_TEXT else None
     go = text
-    if found is not None:
+    if found is not None and (found[1] or found[2]):
         weeks, days, rest = found.groups()
         go = f"{24 * (7 * int(weeks or 0) + int(days or 0))}h{rest}"
     if len(go) > _LONGEST_TEXT or not _WHOLE.fullmatch(go):
-        raise ConfigurationError(f"read the duration {text[:_LONGEST_TEXT]!r}", _EXPECTED_WITH_DAYS)
-    return parse_go_duration(go)
+        raise ConfigurationError(f"read the duration {text[:_LONGEST_TEXT]!r}", EXPECTED_DURATION)
+    total = sum((Decimal(number) * _MICROSECONDS[unit] for number, unit in _PART.findall(go)), Decimal(0))
+    if total > _LONGEST // timedelta(microseconds=1):
+        raise ConfigurationError(f"read the duration {text!r}", "expected at most 292 years")
+    duration = timedelta(microseconds=int(total))
+    return -duration if go.startswith("-") else duration
 
 
 def format_duration(duration: timedelta) -> str:
     """Format a duration: "168h", "1h30m", "1m12s", "1.5s", "0s".
 
-    `parse_go_duration` reads the same duration back.
+    `parse_duration` reads the same duration back.
     """
     if duration < timedelta():
         return "-" + format_duration(-duration)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bao_backup.adapters.local.database import DATABASE, Database
+from bao_backup.adapters.local.database import DATABASE, Access, Database
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
-def open_state(state: Path) -> Database:
-    """Open the manager's database. Raises ConfigurationError if it does not exist."""
+def open_state(state: Path, access: Access = Access.READ) -> Database:
+    """Open the manager's database, without migrating it. Raises ConfigurationError if it does not exist."""
     file = state / DATABASE
     try:
         there = file.is_file()
@@ -18,6 +18,6 @@ def open_state(state: Path) -> Database:
         hint = "run this command as the manager's user"
         raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
     if not there:
-        hint = "give the manager's folder with --state; bao-backup serve creates it"
+        hint = "give the manager's folder with --state, or start bao-backup serve, which creates it"
         raise ConfigurationError(f"open the manager's state {file}", "the file does not exist", hint=hint)
-    return Database(file)
+    return Database(file, access)

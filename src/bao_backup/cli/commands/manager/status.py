@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -13,15 +13,19 @@ from bao_backup.adapters.local.clusters import Clusters, ClusterState
 from bao_backup.adapters.local.database import Database
 from bao_backup.adapters.local.events import EventRow, Events
 from bao_backup.adapters.local.exclusive import manager_runs
+from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
 from bao_backup.cli.commands.manager.state import open_state
+from bao_backup.cli.commands.manager.watch import keep_showing
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
-from bao_backup.core.reconcile.backup.upkeep import UPKEEP
+from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.fleet import Fleet
+from bao_backup.core.health.state import state_of
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.core.values import Value
-from bao_backup.terminal.output import output_option, print_json, print_table
+from bao_backup.terminal.output import output_option, print_json, print_table, terminal_width
 
 #: How long finished restores are shown.
 LATELY = timedelta(days=7)
@@ -30,7 +34,7 @@ LATELY = timedelta(days=7)
 EPILOG = """\b
 Examples:
   bao-backup status
-  bao-backup status --events 20
+  bao-backup status --events 20 --watch
   bao-backup status --state /var/lib/bao-backup --output json
   bao-backup status --kubernetes --namespace team-a
 """
@@ -58,6 +62,21 @@ class SeenRestore(Value, frozen=True, kw_only=True, omit_defaults=False):
     status: RestoreStatus
 
 
+class _Report(NamedTuple):
+    """All that one look at a manager shows."""
+
+    clusters: list[ClusterView]
+    fleet: Fleet
+    restores: list[SeenRestore]
+    complaints: tuple[str, ...] = ()
+    #: Whether `serve` runs. None on Kubernetes.
+    running: bool | None = None
+
+    def findings(self) -> dict[tuple[str, str], tuple[Finding, ...]]:
+        """The findings of each cluster that has a document, by namespace and name."""
+        return {(each.namespace, each.name): each.findings for each in self.fleet.clusters}
+
+
 @click.command("status", epilog=EPILOG)
 @state_option()
 @manager_options
@@ -72,6 +91,7 @@ class SeenRestore(Value, frozen=True, kw_only=True, omit_defaults=False):
 @click.option(
     "--namespace", "namespaces", multiple=True, metavar="NAME", help="Only this namespace. Repeatable."
 )
+@click.option("--watch", "-w", is_flag=True, help="Keep it up to date until Ctrl-C. A pipe gets each change.")
 def status_command(
     *,
     state: Path,
@@ -79,39 +99,68 @@ def status_command(
     output: str,
     events: int | None,
     namespaces: tuple[str, ...],
+    watch: bool,
 ) -> None:
-    """Show the state of all clusters: last backup, failures, the current run, the next backup.
+    """Show the state of all clusters: last backup, next backup, and findings with their remedies.
 
-    On Kubernetes, also show unfinished restores, and those that ended within a week.
+    On Kubernetes, also show unfinished restores, and those that ended within a week. Findings do not change
+    the exit code: `bao-backup health` is for that.
     """
-    running, complaints, restores = None, tuple[str, ...](), list[SeenRestore]()
-    now = datetime.now(UTC)
-    if manager is not None:
-        clusters = _seen_on_kubernetes(manager, namespaces, events or 0)
-        restores = _restores_on_kubernetes(manager, namespaces, now)
-    else:
+
+    def look() -> _Report:
+        if manager is not None:
+            clusters = _seen_on_kubernetes(manager, namespaces, events or 0)
+            fleet = kubernetes_fleet(manager, namespaces)
+            return _Report(clusters, fleet, _restores_on_kubernetes(manager, namespaces, fleet.at))
         with closing(open_state(state)) as database:
             clusters, complaints = _seen_here(database, namespaces, events or 0), database.complaints()
-        running = manager_runs(state)
-    if output == "json":
-        about = {"restores": restores} if running is None else {"managerRuns": running}
-        print_json({**about, "complaints": complaints, "clusters": [_as_json(each) for each in clusters]})
-        return
+        return _Report(clusters, local_fleet(state, namespaces), [], complaints, manager_runs(state))
+
+    show = _print_json if output == "json" else _print_tables
+    if watch:
+        redraw = output != "json" and terminal_width() is not None
+        keep_showing(look, show, _substance, every=2.0 if manager is None else 5.0, redraw=redraw)
+    else:
+        show(look())
+
+
+def _substance(report: _Report) -> object:
+    """What a report says, without the times that only tell when somebody looked."""
+    findings = (("", report.fleet.findings), *report.findings().items())
+    told = [(whose, each.code, each.severity, each.message) for whose, some in findings for each in some]
+    return report.clusters, report.restores, told
+
+
+def _print_json(report: _Report) -> None:
+    about = {"restores": report.restores} if report.running is None else {"managerRuns": report.running}
+    findings = report.findings()
+    clusters = [_as_json(each, findings.get(each[:2], ())) for each in report.clusters]
+    print_json(
+        {**about, "complaints": report.complaints, "findings": report.fleet.findings, "clusters": clusters}
+    )
+
+
+def _print_tables(report: _Report) -> None:
+    findings, now = report.findings(), report.fleet.at
     columns = ("CLUSTER", "STATE", "LAST BACKUP", "SIZE", "FAILURES", "NEXT", "WHY")
-    rows = (_row(each, now) for each in clusters)
+    rows = (_row(each, findings.get(each[:2], ()), report.fleet) for each in report.clusters)
     print_table(columns, rows, right=("SIZE", "FAILURES"), text="WHY", optional=("SIZE", "FAILURES"))
-    if restores:
+    if report.restores:
         click.echo()
         names = ("RESTORE", "CLUSTER", "PHASE", "ASKED", "BACKUP", "WHY")
-        print_table(names, (_restore_row(each, now) for each in restores), text="WHY", optional=("ASKED",))
-    for each in clusters:
+        restores = (_restore_row(each, now) for each in report.restores)
+        print_table(names, restores, text="WHY", optional=("ASKED",))
+    for each in report.clusters:
         for event in each.events:
             mark = "!" if event.warning else " "
             click.echo(f"{mark} {event.time} {each.namespace}/{each.name} {event.reason}: {event.message}")
-    for complaint in complaints:
-        click.echo(f"! {complaint}", err=True)
-    if running is False:
-        click.echo(f"no manager runs with {state}: this is its last known state", err=True)
+    # One line for each remedy, however many clusters need it.
+    for code, remedy in dict.fromkeys(
+        (each.code, each.remedy) for some in findings.values() for each in some
+    ):
+        click.echo(f"-> {code}: {remedy}")
+    for finding in report.fleet.findings:
+        click.echo(f"! {finding.code}: {finding.message}; {finding.remedy}", err=True)
 
 
 def _seen_here(database: Database, namespaces: tuple[str, ...], most: int) -> list[ClusterView]:
@@ -178,55 +227,40 @@ def _restore_row(seen: SeenRestore, now: datetime) -> tuple[str, ...]:
     )
 
 
-def _as_json(seen: ClusterView) -> dict[str, Any]:
+def _as_json(seen: ClusterView, findings: tuple[Finding, ...]) -> dict[str, Any]:
     return {
         "namespace": seen.namespace,
         "name": seen.name,
         "state": seen.state,
         "status": {"backup": seen.status, "operationLock": seen.lock},
+        "findings": findings,
         "events": [event._asdict() for event in seen.events],
     }
 
 
-def _row(row: ClusterView, now: datetime) -> tuple[str, ...]:
-    status = row.status
-    last = status.last_successful_backup
-    state, why = _state(row)
-    valid = status.condition("DocumentValid")
-    if valid is not None and valid.status == "False" and valid.message not in why:
-        why = "; ".join(part for part in (why, f"{valid.reason}: {valid.message}") if part)
-    for kind in UPKEEP:
-        done = status.condition(kind.condition)
-        if done is not None and done.status == "False":
-            why = "; ".join(part for part in (why, f"{kind.task}: {done.reason}: {done.message}") if part)
-    for condition in ("StoreVerified", "ServerVerified"):
-        verified = status.condition(condition)
-        if verified is not None and verified.status == "False":
-            why = "; ".join(part for part in (why, verified.message.partition(" (")[0]) if part)
+def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
+    status, last = row.status, row.status.last_successful_backup
+    state = state_of(status, findings, fleet.findings)
+    if row.state is ClusterState.LEAVING and state != "Running":
+        state = "Removed"
+    activity = {
+        "Running": status.attempt.name if status.attempt else "",
+        "Blocked": f"{status.waiting.reason}: {status.waiting.message}" if status.waiting else "",
+        "Removed": "its document was removed",
+        "Waiting": "for the first slot; `list` also shows backups made by hand",
+    }.get(state, "")
+    why = [f"{each.code}: {each.message}" for each in findings]
+    if activity and not any(activity in each for each in why):
+        why.insert(0, activity)
+    # The document allows these on purpose, so they are no findings.
+    unverified = filter(None, map(status.condition, ("StoreVerified", "ServerVerified")))
+    why += [each.message.partition(" (")[0] for each in unverified if each.status == "False"]
     return (
         f"{row.namespace}/{row.name}",
         state,
-        age_in_words(last.time, now) if last else "never",
+        age_in_words(last.time, fleet.at) if last else "never",
         size_in_words(last.size) if last else "-",
         str(status.consecutive_failures),
-        age_in_words(status.next_scheduled_backup, now),
-        why,
+        age_in_words(status.next_scheduled_backup, fleet.at),
+        "; ".join(why),
     )
-
-
-def _state(row: ClusterView) -> tuple[str, str]:
-    status = row.status
-    ready, suspended = status.condition("BackupReady"), status.condition("Suspended")
-    attempt, waiting = status.attempt, status.waiting
-    # If the attempt's own slot is waiting, its run could not be created yet.
-    if attempt is not None and attempt.under_way and (waiting is None or waiting.slot != attempt.slot):
-        return "Running", attempt.name
-    if row.state is ClusterState.LEAVING:
-        return "Removed", "its document was removed"
-    if status.waiting is not None:
-        return "Blocked", f"{status.waiting.reason}: {status.waiting.message}"
-    if ready is not None and ready.status == "False":
-        return "Failing", f"{ready.reason}: {ready.message}"
-    if suspended is not None and suspended.status == "True":
-        return "Suspended", ""
-    return ("Ready", "") if ready else ("Waiting", "for the first slot")

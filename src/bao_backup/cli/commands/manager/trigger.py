@@ -11,23 +11,29 @@ import click
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
-from bao_backup.adapters.local.database import Database
+from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.events import EventRow, Events
 from bao_backup.adapters.local.exclusive import manager_runs
 from bao_backup.adapters.local.requests import TriggerRequests
+from bao_backup.cli.commands.manager.requested import RequestPrinter
 from bao_backup.cli.commands.manager.state import open_state
+from bao_backup.cli.selection.backups import class_option
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.base import DeadlineError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.request import check_class
+from bao_backup.terminal.output import output_option
 
 WAIT_STEP = 0.2
 EPILOG = """\b
 Examples:
   bao-backup trigger vault
   bao-backup trigger production/vault --wait
+  bao-backup trigger production/vault --class pre-upgrade --wait
   bao-backup trigger production/vault --kubernetes --context cluster-1
 """
 
@@ -37,23 +43,36 @@ Examples:
 @manager_options
 @verbose_option
 @click.argument("cluster", metavar="[NAMESPACE/]NAME")
+@class_option
 @click.option("--wait", is_flag=True, help="Wait for the end of the run, and exit with the run's exit code.")
 @click.option(
     "--timeout",
     type=Seconds(1),
     default=3600.0,
     show_default=True,
-    help="How long to wait: seconds, or such as 2m.",
+    help="How long to wait: a duration, such as 30s or 2m.",
 )
+@output_option
 def trigger_command(
-    *, state: Path, manager: ManagerSelection | None, cluster: str, wait: bool, timeout: float
+    *,
+    state: Path,
+    manager: ManagerSelection | None,
+    cluster: str,
+    trigger: Trigger,
+    wait: bool,
+    timeout: float,
+    output: str,
 ) -> int:
-    """Start a backup of a cluster now, even if its schedule is suspended."""
+    """Start a backup of a cluster now, even if its schedule is suspended.
+
+    With --wait, the exit code is 0 only if a backup that began after this request is stored.
+    """
+    printer = RequestPrinter(output, waits=wait)
     if manager is not None:
         there = load("bao_backup.cli.commands.manager.on_kubernetes")
-        code: int = there.trigger(manager, cluster, timeout=timeout if wait else None)
+        code: int = there.trigger(manager, cluster, trigger, printer, timeout=timeout if wait else None)
         return code
-    with closing(open_state(state)) as database:
+    with closing(open_state(state, Access.WRITE)) as database:
         row = _find(database, cluster)
         if not manager_runs(state):
             raise ConfigurationError(
@@ -61,21 +80,20 @@ def trigger_command(
                 f"no manager runs with {state}",
                 hint="start bao-backup serve, or use bao-backup backup",
             )
-        request = TriggerRequests(database).ask(row.uid)
+        request = TriggerRequests(database).ask(row.uid, trigger)
         if not request:
             raise ConfigurationError(f"trigger {cluster}", "the cluster's document was just removed")
         now = datetime.now(UTC).isoformat(timespec="seconds")
         message = f"{request} by {current_user()}"
         Events(database).add(row.uid, EventRow(now, "BackupRequested", message, warning=False))
-        click.echo(f"{request} is requested; the manager starts it within a second", err=wait)
+        printer.requested(request, "the manager starts it within a second")
         if not wait:
             return 0
         result = _wait(database, row.uid, request, timeout)
     if result.succeeded:
-        click.echo(result.key)
-    else:
-        click.echo(f"bao-backup: {result.reason}: {result.message}", err=True)
-    return result.exit_code
+        check_class(request, result.trigger)
+        return printer.succeeded(request, result.key)
+    return printer.failed(request, result.reason, result.message, result.exit_code)
 
 
 def _find(database: Database, cluster: str) -> ClusterRow:

@@ -1,0 +1,92 @@
+"""`check --kubernetes`: what a manager finds there. It only reads, and needs no manager."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
+from bao_backup.adapters.kubernetes.api.options import DEFAULT_AUDIENCE
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
+from bao_backup.adapters.kubernetes.cache.reading import find_cluster, list_clusters, served_groups
+from bao_backup.adapters.kubernetes.cache.surroundings import (
+    foreign_policies,
+    read_definition,
+    running_operators,
+)
+from bao_backup.cli.commands.manager.on_kubernetes import with_api
+from bao_backup.cli.selection.manager import ManagerSelection
+from bao_backup.core.admission.allowlist import Allowlist
+from bao_backup.core.check import installation
+from bao_backup.core.check.report import CheckLine, CheckReport, failed, not_permitted, skipped
+from bao_backup.core.documents.groups import GROUPS
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesMissingError
+from bao_backup.core.reconcile.backup.observed import Observed
+
+_DEFAULTS = Allowlist(audiences=(DEFAULT_AUDIENCE,))
+
+
+def check(manager: ManagerSelection, cluster: str | None) -> CheckReport:
+    """Check the surroundings, and this cluster's document or all of them."""
+    namespace, _, name = (cluster or "").rpartition("/")
+    namespace = namespace or ("default" if name else "")
+
+    async def ask(api: KubernetesApi) -> list[CheckLine]:
+        groups = await served_groups(api)
+        if not groups:
+            return [installation.no_definition(GROUPS)]
+        lines = []
+        for what, part in (("crd", _definitions), ("policy", _policies), ("operator", _operators)):
+            try:
+                lines += [line async for line in part(api)]
+            except KubernetesDeniedError as error:
+                served = f"served in {' and '.join(groups)}; " if what == "crd" else ""
+                lines.append(
+                    not_permitted(what, f"{served}{error.why}", "ask with an administrator's kubeconfig")
+                )
+        return lines + await _documents(api, namespace, name)
+
+    return CheckReport(namespace=namespace, name=name, lines=tuple(with_api(manager, ask)))
+
+
+async def _definitions(api: KubernetesApi) -> AsyncIterator[CheckLine]:
+    for kind in (*CLUSTER_KINDS, *RESTORE_KINDS):
+        if await api.serves(kind):
+            yield installation.judge_definition(await read_definition(api, kind))
+
+
+async def _policies(api: KubernetesApi) -> AsyncIterator[CheckLine]:
+    for line in installation.judge_policies(await foreign_policies(api)):
+        yield line
+
+
+async def _operators(api: KubernetesApi) -> AsyncIterator[CheckLine]:
+    yield installation.judge_operators(await running_operators(api))
+
+
+async def _documents(api: KubernetesApi, namespace: str, name: str) -> list[CheckLine]:
+    try:
+        found = [await find_cluster(api, namespace, name)] if name else await list_clusters(api, namespace)
+    except KubernetesMissingError:
+        doing, hint = f"check {namespace}/{name}", "kubectl get baoc -A lists all clusters"
+        return [failed("cluster", ConfigurationError(doing, "the cluster does not exist", hint=hint))]
+    except KubernetesDeniedError as error:
+        return [failed("cluster", error)]
+    lines = [line for cached in sorted(found) for line in _lines_of(cached)]
+    return lines or [skipped("cluster", "there is no OpenBaoCluster")]
+
+
+def _lines_of(cached: CachedCluster) -> list[CheckLine]:
+    document, problems = cached.read_document()
+    observed = Observed(
+        namespace=cached.namespace,
+        name=cached.name,
+        uid=cached.uid,
+        generation=cached.generation,
+        document=document,
+        problems=problems,
+        status=cached.read_status(),
+        lock=cached.read_lock(),
+    )
+    groups = [version.partition("/")[0] for version in (cached.api_version, cached.twin) if version]
+    return list(installation.judge_document(observed, groups, _DEFAULTS))

@@ -1,0 +1,213 @@
+"""`bao-backup health`: one line, and the exit code of a monitoring plugin."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from enum import IntEnum
+from pathlib import Path
+from typing import Any
+
+import click
+from click.core import ParameterSource
+
+from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
+from bao_backup.cli.program import as_our_error
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.manager import ManagerSelection, manager_options, state_option
+from bao_backup.cli.selection.target import select_every_cluster
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.finding import Finding, Severity, worst_of
+from bao_backup.core.health.target import target_findings
+from bao_backup.core.schedule.duration import parse_duration
+from bao_backup.core.text import age_in_words, count_in_words
+from bao_backup.core.values import Value
+from bao_backup.flows.catalog.find import find_newest
+from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
+
+EPILOG = """\b
+Examples:
+  bao-backup health
+  bao-backup health --kubernetes --namespace team-a --output json
+  bao-backup health --target s3://backups/team-a --max-age 26h
+
+\b
+Exit codes:
+  0 OK    1 warning    2 critical    3 unknown, or wrong usage
+"""
+_USAGE = "use bao-backup health"
+
+
+class Verdict(IntEnum):
+    """The exit codes of monitoring plugins."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+
+
+_VERDICTS = {None: Verdict.OK, Severity.WARNING: Verdict.WARNING, Severity.CRITICAL: Verdict.CRITICAL}
+
+
+class _Cluster(Value, frozen=True, kw_only=True, omit_defaults=False):
+    namespace: str
+    name: str
+    last_backup_time: datetime | None
+    findings: tuple[Finding, ...]
+
+
+class _Plugin(click.Command):
+    """Ends every error as UNKNOWN. The program's own exit codes would read as warning or critical."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        as_json = not {"json", "--output=json", "-ojson"}.isdisjoint(args)
+        with _unknown_on_error(ctx, "json" if as_json else "table"):
+            return super().parse_args(ctx, args)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        with _unknown_on_error(ctx, ctx.params["output"]):
+            return super().invoke(ctx)
+
+
+@contextmanager
+def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
+    try:
+        yield
+    except click.exceptions.Exit:
+        raise
+    except Exception as failure:  # noqa: BLE001 - a defect must not look like a verdict either
+        error = as_our_error(failure)
+        if context.obj.verbose:
+            print_error(error, verbose=True)
+        context.exit(_answer(output, Verdict.UNKNOWN, f"{error.reason}: {error.message}"))
+
+
+@click.command("health", cls=_Plugin, epilog=EPILOG)
+@click.option(
+    "--max-age",
+    metavar="DURATION",
+    help="Ask no manager, only the target: a good backup must be at most this old, e.g. 26h.",
+)
+@state_option()
+@manager_options
+@click.option(
+    "--namespace", "namespaces", multiple=True, metavar="NAME", help="Only this namespace. Repeatable."
+)
+@selection_options
+@output_option
+def health_command(
+    *,
+    max_age: str | None,
+    state: Path,
+    manager: ManagerSelection | None,
+    namespaces: tuple[str, ...],
+    source: ClusterSelection,
+    output: str,
+) -> int:
+    """Say in one line whether all clusters are backed up, for monitoring and cron.
+
+    It asks the manager, and a manager that does not run is critical. With --max-age it asks only the target.
+    There, a backup does not count if it is recorded as damaged, lacks its receipt, or is dated in the future.
+    """
+    now, of_manager = datetime.now(UTC), tuple[Finding, ...]()
+    if max_age is not None:
+        _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), "--max-age asks no manager")
+        clusters = _ask_target(source, namespaces, _parse_age(max_age), now)
+    else:
+        _refuse(("target", "config", "credentials", "trusted_keys"), "a target needs --max-age, such as 26h")
+        fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
+        of_manager = fleet.findings
+        clusters = [
+            _Cluster(
+                namespace=each.namespace,
+                name=each.name,
+                last_backup_time=each.status.last_backup_time,
+                findings=each.findings,
+            )
+            for each in fleet.clusters
+            if not source.cluster
+            or f"{each.namespace}/{each.name}" in {source.cluster, f"default/{source.cluster}"}
+        ]
+    named = [("", each) for each in of_manager]
+    named += [(f"{each.namespace}/{each.name} ", finding) for each in clusters for finding in each.findings]
+    verdict = _VERDICTS[worst_of(finding for _, finding in named)]
+    if not clusters and verdict is not Verdict.CRITICAL:
+        hint = "check --cluster and --namespace, and that the documents exist"
+        raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
+    words = _describe_findings(named) if named else _describe_healthy(clusters, now)
+    return _answer(output, verdict, words, of_manager, clusters)
+
+
+def _refuse(names: Sequence[str], why: str) -> None:
+    """Refuse these options on the command line. Their variables may be meant for other commands."""
+    given_as = click.get_current_context().get_parameter_source
+    if any(given_as(name) is ParameterSource.COMMANDLINE for name in names):
+        raise ConfigurationError(_USAGE, why, hint="bao-backup health --help shows how it is used")
+
+
+def _parse_age(text: str) -> timedelta:
+    age = parse_duration(text)
+    if age <= timedelta():
+        raise ConfigurationError(_USAGE, "--max-age must be more than 0", hint="give a duration such as 26h")
+    return age
+
+
+def _ask_target(
+    source: ClusterSelection, namespaces: Sequence[str], max_age: timedelta, now: datetime
+) -> list[_Cluster]:
+    clusters = []
+    for selected in select_every_cluster(source):
+        if namespaces and selected.namespace not in namespaces:
+            continue
+        backups = selected.backups()
+        newest, refused = find_newest(selected.store, backups, selected.trusted, now)
+        clusters.append(
+            _Cluster(
+                namespace=selected.namespace,
+                name=selected.name,
+                last_backup_time=newest.taken if newest else None,
+                findings=target_findings(backups, newest, refused, max_age, now),
+            )
+        )
+    return clusters
+
+
+def _describe_findings(named: Sequence[tuple[str, Finding]]) -> str:
+    """The worst finding in full, then the codes of a few others."""
+    (cluster, worst), *others = sorted(named, key=lambda each: not each[1].critical)
+    also = [f"{name}{finding.code} {finding.subject}".rstrip() for name, finding in others[:3]]
+    if len(others) > len(also):
+        also.append(f"{len(others) - len(also)} more")
+    return f"{cluster}{worst.code}: {worst.message}" + (f" (also: {', '.join(also)})" if also else "")
+
+
+def _describe_healthy(clusters: Sequence[_Cluster], now: datetime) -> str:
+    times = [each.last_backup_time for each in clusters if each.last_backup_time]
+    parts = [f"{count_in_words(len(clusters), 'cluster')} without findings"]
+    if times:
+        parts.append(f"{'oldest ' if len(times) > 1 else ''}last backup {age_in_words(min(times), now)}")
+    if len(times) < len(clusters):
+        parts.append(f"{len(clusters) - len(times)} that the manager has not backed up yet")
+    return "; ".join(parts)
+
+
+def _answer(
+    output: str,
+    verdict: Verdict,
+    words: str,
+    findings: Sequence[Finding] = (),
+    clusters: Sequence[_Cluster] = (),
+) -> int:
+    """Print the answer, and return its exit code, also if nobody reads the output."""
+    message = one_line(words)
+    fields = {"status": verdict.name, "exitCode": verdict.value, "message": message}
+    # For Nagios and its relatives, performance data begin at a bar.
+    line = f"{verdict.name}: {message.replace('|', '/')}"
+    try:
+        print_result(output, line, {**fields, "findings": findings, "clusters": clusters})
+    except BrokenPipeError:
+        discard_output()
+    return verdict.value

@@ -1,0 +1,48 @@
+"""The state of a cluster in one word, and that of its last backup as a number."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import IntEnum
+
+from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.health.finding import Code, Finding
+
+#: While the manager has one of these, a status is only the last known one.
+_STATUS_IS_STALE = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
+
+
+class LastBackup(IntEnum):
+    """The values of the metric `openbao_backup_state`."""
+
+    NONE = 0
+    GOOD = 1
+    FAILED = 2
+    RUNNING = 3
+
+
+def last_backup_of(status: BackupStatus) -> LastBackup:
+    """How the last backup went."""
+    if status.attempt is not None and status.attempt.under_way:
+        return LastBackup.RUNNING
+    if status.consecutive_failures:
+        return LastBackup.FAILED
+    return LastBackup.GOOD if status.last_backup_time else LastBackup.NONE
+
+
+def state_of(status: BackupStatus, findings: Sequence[Finding], of_manager: Sequence[Finding]) -> str:
+    """What the cluster does, or else how bad its findings are. Only one without findings is "Ready"."""
+    attempt, waiting, codes = status.attempt, status.waiting, {each.code for each in findings}
+    # If the attempt's own slot is waiting, its run could not be created yet.
+    running = attempt is not None and attempt.under_way and (waiting is None or waiting.slot != attempt.slot)
+    stale = any(each.code in _STATUS_IS_STALE for each in of_manager)
+    states = {
+        "Running": running and not stale,
+        "Blocked": waiting is not None,
+        "Failing": Code.BACKUP_FAILING in codes or any(each.critical for each in findings),
+        "Suspended": Code.SUSPENDED in codes,
+        "Warning": bool(findings),
+        "Unknown": stale,
+        "Waiting": status.last_backup_time is None,
+    }
+    return next((state for state, applies in states.items() if applies), "Ready")

@@ -1,0 +1,73 @@
+"""The findings about one cluster's backups in a target, for a watchdog that has no manager to ask."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.selection import describe_newer, good_backups
+from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.text import duration_in_words, time_in_words
+
+#: How far the clock of a run may be ahead of the watchdog's.
+CLOCK_TOLERANCE = timedelta(minutes=2)
+_LOOK = "look at the manager and its last runs; bao-backup list shows the backups and their states"
+
+
+def candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:
+    """The backups that may count as the newest one, newest first. The future never counts."""
+    return (each for each in good_backups(backups) if each.taken <= now + CLOCK_TOLERANCE)
+
+
+def target_findings(
+    backups: Sequence[StoredBackup],
+    newest: StoredBackup | None,
+    refused: Sequence[str],
+    max_age: timedelta,
+    now: datetime,
+) -> tuple[Finding, ...]:
+    """What is wrong with a cluster's stored backups.
+
+    Args:
+        backups: all of them, newest first.
+        newest: the first of the `candidates` that its receipt confirms.
+        refused: why the candidates before it do not count.
+        max_age: how old `newest` may be. A copy is as old as its original.
+        now: the time.
+    """
+    findings = []
+    newer = [each for each in backups if newest is None or each.taken > newest.taken]
+    if newest is None or now - newest.taken > max_age:
+        findings.append(_overdue(newer, newest, refused, max_age, now))
+    elif faults := (
+        *refused,
+        *(f"{each.key} is damaged or lost" for each in newer if each.damaged or each.lost),
+    ):
+        findings.append(found(Code.SCRUB_FAILED, newer[0].taken if newer else now, faults[0], remedy=_LOOK))
+    if newest is not None and newest.archived:
+        why = f"the newest backup {newest.key} is in an archive tier: a restore has to wait for hours"
+        findings.append(found(Code.BACKUP_ARCHIVED, newest.taken, why))
+    if shrunk := next((each for each in backups if each.shrunk), None):
+        findings.append(found(Code.INVENTORY_DROPPED, shrunk.taken, f"{shrunk.key} has shrunk"))
+    return worst_first(findings)
+
+
+def _overdue(
+    newer: Sequence[StoredBackup],
+    newest: StoredBackup | None,
+    refused: Sequence[str],
+    max_age: timedelta,
+    now: datetime,
+) -> Finding:
+    ahead = [f"{each.key} is dated in the future" for each in newer if each.taken > now + CLOCK_TOLERANCE]
+    if newest is None:
+        since, parts = now, ["the target has no good backup"]
+        if newer:
+            parts.append(f"none of the {len(newer)} there counts")
+    else:
+        limit = duration_in_words(max_age)
+        since = newest.taken + max_age
+        parts = [f"the last good backup is of {time_in_words(newest.taken)}, more than {limit} ago"]
+        parts += describe_newer(newest, newer, now + CLOCK_TOLERANCE)
+    return found(Code.BACKUP_OVERDUE, since, "; ".join((*parts, *refused[:1], *ahead[:1])), remedy=_LOOK)

@@ -1,0 +1,158 @@
+"""When the credentials of a run end, and from when that deserves a warning."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from bao_backup.core.bounds import is_bounded
+from bao_backup.core.text import time_in_words
+from bao_backup.core.values import Moment, Value
+
+if TYPE_CHECKING:
+    # Every run loads this module, and none needs a schedule.
+    from bao_backup.core.schedule.cron import Schedule
+
+#: The shortest notice. A schedule with long gaps gets two slots.
+NOTICE = timedelta(days=14)
+
+
+class Credential(StrEnum):
+    """What can end. Logins that a run makes itself, and tokens of pods and clouds, are not among them."""
+
+    TOKEN = "Token"  # noqa: S105 - a name
+    SERVER_CERTIFICATE = "ServerCertificate"
+    CA = "CA"
+    CLIENT_CERTIFICATE = "ClientCertificate"
+    STORE_CA = "StoreCA"
+    SAS = "SAS"
+    SIGNING_KEY = "SigningKey"
+
+
+#: The name for people, and the remedy.
+_TEXTS: dict[str, tuple[str, str]] = {
+    Credential.TOKEN: (
+        "the token",
+        "replace it, use a periodic token that outlasts the gap between backups, or log in by AppRole or JWT",
+    ),
+    Credential.SERVER_CERTIFICATE: ("the server's certificate", "renew it, and let the server reload it"),
+    Credential.CA: (
+        "the CA of the server's certificate",
+        "renew the CA, and add it to caFile or caSecretRef before the server uses it",
+    ),
+    Credential.CLIENT_CERTIFICATE: ("the client certificate", "renew it, and replace its file or Secret"),
+    Credential.STORE_CA: ("the store's CA", "renew the CA, and replace caCert in the store's credentials"),
+    Credential.SAS: (
+        "the shared access signature",
+        "create a new one, and replace it in the store's credentials",
+    ),
+    Credential.SIGNING_KEY: (
+        "the trust in the signing key",
+        "sign with a new key, or move notAfter in spec.backup.trustedKeys",
+    ),
+}
+
+#: No program replaces these for each run.
+_LASTING = frozenset({Credential.CA, Credential.STORE_CA, Credential.SIGNING_KEY})
+
+
+class Expiry(Value, frozen=True, kw_only=True):
+    """The end of one credential."""
+
+    #: A `Credential`. It is a text, so that a manager can read the results of newer runs.
+    subject: str
+    time: Moment
+    #: The beginning of its lifetime, if a program may renew it: a certificate, or the token of a login.
+    issued: Moment | None = None
+    #: For a credential that is renewed regularly: when a run last saw it. It must only last to the next slot.
+    renewed: Moment | None = None
+    #: Whether the last run got a new one, as from an agent that rotates it.
+    rotated: bool = False
+
+    @property
+    def name(self) -> str:
+        """For people: "the token"."""
+        return _TEXTS.get(self.subject, (f"the credential {self.subject}", ""))[0]
+
+    @property
+    def remedy(self) -> str:
+        """What to do before it ends."""
+        return _TEXTS.get(self.subject, ("", "replace it"))[1]
+
+    def describe(self, now: datetime) -> str:
+        """For people: "the token expires at 2026-11-22 02:00:00Z"."""
+        return f"{self.name} {'expires' if now < self.time else 'expired'} at {time_in_words(self.time)}"
+
+
+class Lifetimes(Value, frozen=True, kw_only=True):
+    """What a client has learned about the ends of its credentials."""
+
+    expiries: tuple[Expiry, ...] = ()
+    #: About credentials whose end it was not allowed to read.
+    warnings: tuple[str, ...] = ()
+
+
+def expiry_of(
+    subject: Credential, time: datetime | None, issued: datetime | None = None
+) -> tuple[Expiry, ...]:
+    """The expiry, or nothing if it never ends. Certificates say that with the year 9999."""
+    if time is None or not is_bounded((time, issued)):
+        return ()
+    return (Expiry(subject=subject.value, time=time.replace(microsecond=0), issued=issued),)
+
+
+def earliest_first(expiries: Iterable[Expiry]) -> tuple[Expiry, ...]:
+    """The expiries in the order of their times."""
+    return tuple(sorted(expiries, key=lambda each: (each.time, each.subject)))
+
+
+def warn_from(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
+    """When the warning begins: 14 days before the end, or two slots before if that is earlier.
+
+    None for a credential that each run gets anew.
+    """
+    if expiry.rotated:
+        return None
+    if expiry.renewed is not None:
+        too_short = schedule is not None and schedule.next_start(expiry.renewed) >= expiry.time
+        return expiry.renewed if too_short else expiry.time
+    start = expiry.time - NOTICE
+    if schedule is None or schedule.count_between(start, expiry.time, 2) >= 2:
+        return start
+    slot: datetime | None = expiry.time
+    for _ in range(2):
+        # A leap day may be eight years after the one before it.
+        slot = slot and schedule.latest_between(slot - timedelta(days=8 * 366), slot - timedelta(seconds=1))
+    return min(start, slot or start)
+
+
+def is_due(expiry: Expiry, schedule: Schedule | None, now: datetime) -> bool:
+    """Whether the warning has begun."""
+    start = warn_from(expiry, schedule)
+    return start is not None and start <= now
+
+
+def after_run(known: Iterable[Expiry], reported: Iterable[Expiry], finished: datetime) -> tuple[Expiry, ...]:
+    """The expiries for the status, from those before a run and those of its result.
+
+    A short-lived credential that is new in this run raises no warning. If a later run finds it again, the
+    warning is back, unless a program renews it: that one would always be within the notice.
+    """
+    before = {each.subject: each for each in known}
+
+    def judge(new: Expiry) -> Expiry:
+        old = before.get(new.subject)
+        # Each node has its own certificate, so a later end alone does not show a rotation.
+        lasting = new.subject in _LASTING or new.time - (new.issued or finished) > NOTICE
+        if old is None or new.renewed is not None or lasting:
+            return new
+        if new.time > old.time:
+            return replace(new, rotated=True)
+        was_rotated = new.time == old.time and (old.rotated or old.renewed is not None)
+        return replace(new, renewed=finished) if was_rotated and new.issued else new
+
+    return tuple(map(judge, reported))

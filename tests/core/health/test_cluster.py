@@ -1,0 +1,241 @@
+"""The findings of a cluster whose status the real decisions wrote."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from tests.core.reconcile.backup.results import retention
+from tests.core.reconcile.backup.test_upkeep import end
+from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, MINUTE, SECOND, World, at
+
+from bao_backup.core.health.cluster import assess
+from bao_backup.core.reconcile.backup.observed import Health
+from bao_backup.core.schedule.expiry import Expiry
+
+COPY = {"schedule": "@daily", "target": {"bucket": "second"}}
+
+
+def assessed(world, now=None):
+    """The assessment now, or at a later time if the manager does nothing until then."""
+    return assess(world.document, world.status, now or world.now, problems=world.problems)
+
+
+def codes(world, now=None):
+    """The codes of the findings. A critical one ends with "!"."""
+    return [each.code + "!" * each.critical for each in assessed(world, now).findings]
+
+
+def first_finding(world):
+    """When one appears, for somebody who only looks when the assessment says so."""
+    now = world.now
+    while not (result := assessed(world, now)).findings:
+        now = result.changes_at
+    return now
+
+
+def back_up(world, **result):
+    """Let the next slot come, and its run end."""
+    world.settle()
+    world.until(world.document.schedule.next_start(world.now))
+    world.finish(**result)
+    world.settle()
+    return world
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"schedule": "@weekly"},
+        {"schedule": "@monthly"},
+        {"schedule": "0 2 * * MON-FRI"},
+        {"schedule": "0 9-17 * * *"},
+        {"schedule": "30 2 * * *", "timeZone": "Europe/Berlin"},
+        {"schedule": "@daily", "jitterSeconds": 20 * 3600},
+        {"schedule": "*/2 * * * *"},
+    ],
+    ids=str,
+)
+def test_a_healthy_cluster_has_none(changes):
+    """Not even just before a run ends, over weekends and a change of the clocks."""
+    world = World(start=MIDNIGHT - 33 * DAY - SECOND, **changes)
+    world.settle()
+    for _ in range(12):
+        world.until(world.document.schedule.next_start(world.now))
+        world.finish()
+        assert codes(world) == []
+        world.settle()
+
+
+@pytest.mark.parametrize(
+    ("changes", "age"),
+    [
+        ({"schedule": "*/5 * * * *"}, 15 * MINUTE),
+        ({"schedule": "@hourly"}, 2 * HOUR),
+        ({"schedule": "@daily"}, 25 * HOUR),
+        ({"schedule": "@weekly"}, 7 * DAY + HOUR),
+        ({"schedule": "@hourly", "objectives": {"maxAge": "3d"}}, 3 * DAY),
+        ({"schedule": "@weekly", "objectives": {"maxAge": "26h"}}, 26 * HOUR),
+    ],
+    ids=str,
+)
+def test_overdue_without_a_manager(changes, age):
+    """It follows the schedule or the objective, and begins exactly when the assessment said."""
+    world = back_up(World(**changes))
+    due = assessed(world).changes_at
+    assert abs(due - world.status.last_backup_time - age) < MINUTE
+    assert (codes(world, due - SECOND), codes(world, due)) == ([], ["BackupOverdue!"])
+    assert assessed(world, due).findings == assessed(world, due + 99 * DAY).findings
+
+
+@pytest.mark.parametrize(
+    ("change", "found"),
+    [
+        ({"suspend": True}, ["BackupOverdue!", "Suspended"]),
+        ({"spec__paused": True}, ["BackupOverdue!", "Suspended"]),
+        ({"schedule": "0 25 * * *"}, ["InvalidDocument!", "BackupOverdue!"]),
+        ({"tokenSecretRef": None}, ["LoginMissing!", "BackupOverdue!", "BackupFailing"]),
+        ({"status__phase": "Failed"}, ["BackupOverdue!", "BackupFailing"]),
+    ],
+    ids=str,
+)
+@pytest.mark.parametrize(
+    "before", [back_up, lambda world: world.until(at("00:30"))], ids=["after one", "never"]
+)
+def test_a_stopped_hourly_cluster(change, found, before):
+    """It is overdue within three hours, whatever stopped it, and stays so."""
+    world = World()
+    before(world)
+    world.edit(**change)
+    world.until(world.now + 2.5 * HOUR)
+    assert codes(world) == found
+    for _ in range(8):
+        world.until(world.now + 29 * MINUTE)
+        assert "BackupOverdue!" in codes(world)
+
+
+def test_a_new_schedule_has_missed_nothing():
+    """Its slot of yesterday never counted. But resuming does not make an old backup recent."""
+    world = back_up(World(schedule="0 2 * * MON"))
+    world.until(world.now + 2 * DAY)
+    world.edit(schedule="0 2 * * TUE")
+    world.until(world.now + 5 * DAY)
+    assert codes(world) == []
+    world.edit(suspend=True)
+    world.until(world.now + 30 * DAY)
+    world.edit(suspend=False)
+    world.settle()
+    assert codes(world) == ["BackupOverdue!"]
+    assert codes(back_up(world)) == []
+
+
+def test_failures():
+    """A blocked slot is told at once, three failed ones are critical, and a success clears all."""
+    world = back_up(World(objectives={"maxAge": "1d"}))
+    world.health = Health(ready=False, reason="ServerSealed", message="it is\nsealed")
+    world.until(at("02:00"))
+    (finding,) = assessed(world).findings
+    assert (finding.code, finding.critical, finding.since) == ("BackupFailing", False, at("02:00"))
+    assert finding.message.endswith("ServerSealed: it is sealed")
+    world.until(at("05:00"))
+    assert (codes(world), assessed(world).findings[0].since) == (["BackupFailing!"], at("02:00"))
+    world.health = None
+    world.settle()
+    world.finish()
+    world.settle()
+    assert codes(world) == []
+
+
+def test_waiting_for_room_is_none():
+    """With many clusters, that is the rule."""
+    world = World()
+    world.room = False
+    world.until(at("01:10"))
+    assert (world.status.waiting.reason, codes(world)) == ("TooManyRuns", [])
+
+
+@pytest.mark.parametrize(
+    ("changes", "found"),
+    [
+        ({"spec__backup": None, "spec__backups": {"schedule": "@daily"}}, ["NotConfigured!"]),
+        ({"spec__backup": None, "spec__schedule": "@daily"}, ["NotConfigured!"]),
+        ({"spec__backup": None, "status__phase": ""}, ["NotConfigured"]),
+        ({"spec__backup": None}, []),
+        ({"spec__pause": True}, ["ProbableMistake"]),
+        ({"timeZone": "Europe/Berln"}, ["InvalidDocument!"]),
+        ({"timeZone": "Europe/Berln", "keep_last": True}, ["InvalidDocument"]),
+    ],
+    ids=str,
+)
+def test_documents(changes, found):
+    """They are judged before a manager has written the status, and the same afterwards."""
+    world = World()
+    world.edit(**changes)
+    assert codes(world) == found
+    world.settle()
+    assert codes(world) == found
+    assert [each.code for each in assess(world.document, world.status, world.now).findings] == [
+        each.rstrip("!") for each in found
+    ]
+
+
+def test_retention():
+    """Its failure is a finding, until it succeeds or is removed."""
+    world = back_up(World(retention={"maxCount": 1}), retention=retention(failed=("a.snap: denied",)))
+    assert codes(world) == ["RetentionFailed"]
+    world.edit(retention=None)
+    assert codes(world) == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "code", "days"),
+    [
+        ({"scrub": {"schedule": "@daily"}}, "ScrubOverdue", 2),
+        ({"copy": COPY}, "CopyOverdue", 2),
+        ({"restoreTest": {"schedule": "@weekly", "server": {}}}, "DrillOverdue", 8),
+        ({"restoreTest": {"everySuccessfulBackups": 500, "server": {}}}, "DrillOverdue", 31),
+        ({"scrub": {"schedule": "@yearly"}, "objectives": {"maxVerifyAge": "3d1h"}}, "ScrubOverdue", 3),
+        ({"objectives": {"maxDrillAge": "5d1h"}}, "DrillOverdue", 5),
+    ],
+    ids=str,
+)
+def test_work_that_never_ran(changes, code, days):
+    """It is overdue after its first slot, or by its objective."""
+    world = World(schedule="@yearly", **changes)
+    world.settle()
+    assert (codes(world, MIDNIGHT + days * DAY), codes(world, MIDNIGHT + (days + 1) * DAY)) == ([], [code])
+
+
+def test_scrubs():
+    """A monthly one is never late in a long month. Damage is critical, other failures are not."""
+    world = World(schedule="@every 175200h", scrub={"schedule": "@monthly"})
+    for reason, found in (("", []), ("", []), ("StoredDiffers", ["ScrubFailed!"])):
+        world.settle()
+        assert codes(world, world.wake + HOUR) == []
+        world.until(world.wake)
+        while not world.status.scrub.active:
+            assert codes(world) == []
+            world.until(world.wake)
+        end(world, reason)
+        assert codes(world) == found
+    world.until(world.now + 28 * DAY)
+    end(world, "StorageUnreachable", 5)
+    assert codes(world) == ["ScrubFailed", "ScrubOverdue"]
+
+
+def test_credentials():
+    """Each is a warning from 14 days before its end, and critical from the last slot before it."""
+    ends = MIDNIGHT + 20 * DAY + HOUR
+    expiries = (Expiry(subject="CA", time=ends), Expiry(subject="Token", time=ends + 99 * DAY))
+    world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}), expiries=expiries)
+    assert first_finding(world) == ends - timedelta(days=14)
+    assert codes(world, ends - HOUR - SECOND) == ["CredentialExpiring"]
+    assert codes(world, ends - HOUR) == ["CredentialExpiring!"]
+    assert [each.subject for each in assessed(world, ends + 90 * DAY).findings] == ["CA", "Token"]
+
+
+def test_credentials_of_a_seldom_schedule():
+    """The warning comes two slots before the end."""
+    expiries = (Expiry(subject="SAS", time=datetime(2027, 6, 15, tzinfo=UTC)),)
+    world = back_up(World(schedule="@monthly", objectives={"maxAge": "999d"}), expiries=expiries)
+    assert first_finding(world) == datetime(2027, 5, 1, tzinfo=UTC)

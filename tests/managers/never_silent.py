@@ -1,0 +1,138 @@
+"""The situations in which backups once stopped unnoticed, and the four ways by which a person learns of them.
+
+Each situation is one cluster of the same manager. Those that take weeks to arise begin with a stored status.
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from tests.deploy.test_alerts import DOWN, series_of
+from tests.harness import client
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.process import wait_until
+from tests.managers.serving import TIMEOUT, command
+from tests.managers.site import SELDOM
+
+from bao_backup.core.documents.status import BackupStatus, Condition, ObservedSchedule, UpkeepStatus
+from bao_backup.core.schedule.expiry import Expiry
+
+
+class Situation(NamedTuple):
+    """A cluster's findings, its further fields of `spec.backup`, and its status at the start."""
+
+    codes: set[str]
+    backup: dict
+    status: BackupStatus = BackupStatus()
+
+
+def situations(second_target):
+    """By the cluster's name. Tests let "failing" fail, and ask it and "weekly" for a backup."""
+    now = datetime.now(UTC).replace(microsecond=0)
+    # Its first slot is long past, and no run of it succeeded.
+    schedule = ObservedSchedule(expression=SELDOM, time_zone="UTC", since=datetime(2001, 1, 1, tzinfo=UTC))
+    never = UpkeepStatus(schedule=schedule, last_scheduled_at=now)
+    ends = (
+        Expiry(subject="Token", time=now + timedelta(minutes=3)),
+        Expiry(subject="CA", time=now + timedelta(days=2)),
+    )
+    refused = Condition(
+        type="RetentionEnforced",
+        status="False",
+        reason="RetentionFailed",
+        message="1 not dropped",
+        last_transition_time=now,
+    )
+    upkeep = {
+        "scrub": {"schedule": SELDOM},
+        "copy": {"schedule": SELDOM, "target": second_target},
+        "objectives": {"maxDrillAge": "30d"},
+    }
+    return {
+        "weekly": Situation(set(), {"schedule": "@weekly"}),
+        "failing": Situation({"BackupFailing"}, {}),
+        "ending": Situation({"CredentialExpiring"}, {}, BackupStatus(expiries=ends)),
+        "never-ran": Situation(
+            {"ScrubOverdue", "DrillOverdue", "CopyOverdue"},
+            upkeep,
+            BackupStatus(first_seen=now - timedelta(days=45), last_backup_time=now, scrub=never, copy=never),
+        ),
+        "suspended": Situation(
+            {"BackupOverdue", "Suspended"},
+            {"schedule": "@hourly", "suspend": True},
+            BackupStatus(last_backup_time=now - timedelta(hours=3)),
+        ),
+        "typo": Situation({"NotConfigured"}, {}),
+        "invalid": Situation({"InvalidDocument"}, {"schedule": "0 0 30 2 *"}),
+        "retention": Situation(
+            {"RetentionFailed"}, {"retention": {"maxCount": 1}}, BackupStatus(conditions=(refused,))
+        ),
+    }
+
+
+def document_of(site, name, situation):
+    """The document of a situation, for a site of either manager."""
+    document = site.document(name, **situation.backup)
+    if name == "typo":
+        document["spec"]["backups"] = document["spec"].pop("backup")
+    return document
+
+
+class Person:
+    """Somebody with a webhook, a dead man's switch, Prometheus, `health` and a browser.
+
+    Findings are pairs of a cluster's name and a code. The name is empty for the manager's own.
+    """
+
+    def __init__(self, expect, *health_options):
+        self.receiver = HttpServer(lambda _: HttpResponse())
+        self.options = ("--notify", f"{self.receiver.url}/hook", "--ping", f"{self.receiver.url}/ping")
+        self._expect = expect
+        self._health = command("health", "--output", "json", *health_options)
+        self._scrape = ""
+
+    def learns(self, url, namespace, expected, log):
+        """Assert that each way shows exactly these findings of the manager at `url`."""
+        wait_until("the webhook", lambda: self._told() == expected, seconds=60, log=log)
+        wait_until("health", lambda: self._ask_health() == expected, seconds=60, log=log)
+        wait_until("a ping", self._was_pinged, seconds=60, log=log)
+        self._scrape = _get(f"{url}/metrics")
+        labels = (
+            f'{{name="{name}", code="{code}"}}' if name else f'{{code="{code}"}}' for name, code in expected
+        )
+        firing = 'group by (name, code) (ALERTS{alertstate="firing", code!=""})'
+        self._expect(series_of([self._scrape] * 14), ("65m", firing, dict.fromkeys(labels, 1)))
+        fleet = _get(f"{url}/")
+        for name, code in expected:
+            assert name in fleet
+            assert code in (_get(f"{url}/cluster?namespace={namespace}&name={name}") if name else fleet)
+
+    def learns_of_its_death(self):
+        """Assert that there were pings to miss, that the alert fires, and that `health` is critical."""
+        assert self._was_pinged()
+        self._expect(series_of([self._scrape] * 2 + [""] * 4), ("25m", f"count({DOWN})", {"{}": 1}))
+        assert ("", "ManagerDown") in self._ask_health()
+
+    def _was_pinged(self):
+        return any(each.path.startswith("/ping") for each in self.receiver.requests)
+
+    def _told(self):
+        bodies = [json.loads(each.body) for each in self.receiver.requests if each.path == "/hook"]
+        notices = (notice for body in bodies for notice in body["data"]["findings"])
+        return {(each["cluster"].rpartition("/")[2], each["code"]) for each in notices}
+
+    def _ask_health(self):
+        done = subprocess.run(self._health, capture_output=True, text=True, check=False, timeout=TIMEOUT)
+        assert done.returncode == 2, done.stdout + done.stderr
+        answer = json.loads(done.stdout)
+        owners = [{"name": "", "findings": answer["findings"]}, *answer["clusters"]]
+        return {(owner["name"], each["code"]) for owner in owners for each in owner["findings"]}
+
+
+def _get(url):
+    answer = client.request("GET", url)
+    assert answer.status == 200, answer.body
+    return answer.body.decode()

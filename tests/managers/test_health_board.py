@@ -1,0 +1,83 @@
+"""The board of findings reads a cluster only when it has changed, or its time has come."""
+
+from __future__ import annotations
+
+from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World, _Clock
+
+from bao_backup.adapters.kubernetes.runtime.refusals import PATIENCE, Refusals
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesUnreachableError
+from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.published import decode_findings, encode_findings
+from bao_backup.managers.health import HealthBoard, KnownCluster
+
+
+class OneCluster:
+    """A `ClusterSource` with the cluster of a world."""
+
+    complete = True
+
+    def __init__(self, world):
+        self.world, self.reads = world, 0
+
+    def versions(self):
+        return {"uid": (self.world.generation, self.world.version)}
+
+    def read(self, uids):
+        world = self.world
+        for uid in uids:
+            self.reads += 1
+            yield (
+                uid,
+                KnownCluster(
+                    "a", "b", world.generation, world.status, world.problems, lambda: world.document
+                ),
+            )
+
+    def findings(self):
+        return ()
+
+
+def test_time_alone_changes_findings():
+    """Also without any status, as when the loop hangs, and when the clock is set back."""
+    world = World()
+    board = HealthBoard(_Clock(world))
+    assert not board.fleet().leads
+    source = board.source = OneCluster(world)
+    for later, worst, reads in (
+        (0 * HOUR, None, 1),
+        (HOUR, None, 1),
+        (3 * HOUR, "critical", 2),
+        (DAY, "critical", 2),
+        (HOUR, None, 3),
+    ):
+        world.now = MIDNIGHT + later
+        assert (board.fleet().worst, source.reads) == (worst, reads)
+    world.edit(suspend=True)
+    assert (board.fleet().worst, source.reads) == ("warning", 4)
+
+
+def test_own_findings_keep_their_beginning():
+    """Commands read the same, and pass over what they do not know."""
+    board = HealthBoard(_Clock(World()))
+    for since in (MIDNIGHT, MIDNIGHT + HOUR):
+        board.report("notify", [found(Code.RECEIVER_FAILING, since, "no answer", subject="chat")])
+    (finding,) = board.fleet().findings
+    assert finding.since == MIDNIGHT
+    text = encode_findings([finding])
+    assert decode_findings(f"{text.replace('ReceiverFailing', 'Newer')}\n[\n{text}") == [finding]
+
+
+def test_refused_writes():
+    """A refusal counts at once, an outage after a while. They are total until another write succeeds."""
+    world = World()
+    refusals = Refusals(_Clock(world))
+    refusals.refused("a", KubernetesUnreachableError("write", "no answer"))
+    assert (refusals.findings(), refusals.total) == ((), False)
+    world.now += PATIENCE
+    assert ([each.since for each in refusals.findings()], refusals.total) == ([MIDNIGHT], True)
+    refusals.written("a")
+    refusals.refused("b", KubernetesDeniedError("write", "a policy denies it"))
+    assert (len(refusals.findings()), refusals.total) == (1, True)
+    world.now += HOUR
+    refusals.written("a")
+    assert (len(refusals.findings()), refusals.total) == (1, False)

@@ -1,0 +1,39 @@
+"""Whatever stops the backups of `serve` reaches a person: by webhook, alert, `health` and page."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+from tests.deploy.test_alerts import expect, promtool  # noqa: F401 - fixtures
+from tests.managers.never_silent import Person, document_of, situations
+from tests.managers.serving import serving
+
+from bao_backup.adapters.local.clusters import Clusters
+from bao_backup.adapters.local.database import DATABASE, Database
+
+pytestmark = pytest.mark.servers
+
+
+def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
+    """And the healthy weekly cluster troubles nobody."""
+    clusters = situations({"provider": "file", "path": str(site.store.with_name("second"))})
+    clusters["failing"].backup["tokenSecretRef"] = {"name": "revoked"}
+    (site.secrets / "revoked").mkdir()
+    (site.secrets / "revoked" / "token").write_text("s.revoked")
+    site.configure(*(document_of(site, *each) for each in clusters.items()))
+    site.configure(site.document("new") | {"kind": "OpenbaoCluster"}, file="new.yaml")
+    site.state.mkdir(mode=0o700)
+    with closing(Database(site.state / DATABASE)) as database:
+        for name, situation in clusters.items():
+            Clusters(database).put_document(f"default/{name}", "default", name, "{}")
+            assert Clusters(database).save(f"default/{name}", 1, situation.status, None)
+    expected = {(name, code) for name, each in clusters.items() for code in each.codes}
+    person = Person(expect, "--state", site.state)
+    with person.receiver:
+        with serving(site, *person.options) as manager:
+            site.ask("failing")
+            site.ask("weekly")
+            assert site.until_settled("weekly").successful_backups
+            person.learns(manager.url, "default", expected | {("", "DocumentsUnreadable")}, site.log)
+        person.learns_of_its_death()

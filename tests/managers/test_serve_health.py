@@ -1,0 +1,53 @@
+"""`health`, `status` and the metrics show the findings of a real `serve`."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+
+from tests.cli.world import plain_environment
+from tests.managers.serving import TIMEOUT, ask, command, serving
+
+
+def health(site, *options):
+    """The exit code and the line."""
+    answer = ask(site, "health", *options)
+    return answer.returncode, answer.stdout.strip()
+
+
+def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
+    """`status --watch` prints each change into a pipe, and ends well at Ctrl-C."""
+    site.configure(site.document())
+    shown = tmp_path / "watched"
+    with serving(site) as manager, shown.open("w") as file:
+        site.until("the cluster", lambda: site.status().next_scheduled_backup)
+        assert health(site) == (0, "OK: 1 cluster without findings; 1 that the manager has not backed up yet")
+        assert health(site, "--cluster", "typo")[0] == 3
+        words = command("status", "--watch", "--state", site.state)
+        watch = subprocess.Popen(words, stdout=file, stderr=file, env=plain_environment())
+        try:
+            site.until("the first table", lambda: "Waiting" in shown.read_text())
+            site.configure(site.document(suspend=True), site.document("wrong", schedule="0 25 * * *"))
+            site.until("the findings", lambda: {"Suspended", "Failing"} <= set(shown.read_text().split()))
+            site.until(
+                "the hint", lambda: "-> InvalidDocument: correct the named fields" in shown.read_text()
+            )
+            code, line = health(site)
+            assert (code, line.split()[:3]) == (2, ["CRITICAL:", "default/wrong", "InvalidDocument:"])
+            assert health(site, "--cluster", "bao")[0] == 1
+            metrics = manager.get("/metrics")[1]
+            assert 'openbao_backup_health{name="wrong",namespace="default"} 2.0' in metrics
+            assert 'openbao_backup_finding{code="Suspended",name="bao",namespace="default",' in metrics
+            manager.end(signal.SIGKILL)
+            site.until("the dead manager", lambda: "! ManagerDown" in shown.read_text())
+            watch.send_signal(signal.SIGINT)
+            assert watch.wait(TIMEOUT) == 0
+        finally:
+            watch.kill()
+            watch.wait()
+    code, line = health(site, "--cluster", "bao")
+    assert (code, line.split()[:2]) == (2, ["CRITICAL:", "ManagerDown:"])
+    told = json.loads(ask(site, "status", "--output", "json").stdout)
+    assert [each["code"] for each in told["findings"]] == ["ManagerDown"]
+    assert [each["findings"][0]["code"] for each in told["clusters"]] == ["Suspended", "InvalidDocument"]
