@@ -1,4 +1,4 @@
-"""The part of docs/disaster-recovery.md about Kubernetes, executed with a real API server."""
+"""The part of docs/how-to/disaster-recovery.md about Kubernetes, executed with a real API server."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.harness import build
 from tests.harness.kubernetes import pod_fates
 from tests.harness.page import Block, Terminal, blocks_of, not_printed, with_values
 
-PAGE = (Path(__file__).parents[3] / "docs" / "disaster-recovery.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[3] / "docs/how-to/disaster-recovery.md").read_text(encoding="utf-8")
 EVERYWHERE = blocks_of(PAGE)
 HERE = [block for block in EVERYWHERE if block.heading == "On Kubernetes"]
 #: What cannot run without containers, by what its lines begin with. What `exec` runs in a pod is run by

@@ -1,4 +1,4 @@
-"""The first backup of docs/kubernetes.md works after an installation of the chart."""
+"""The first backup of docs/start/kubernetes.md works after an installation of the chart."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.project.tree import ROOT
 
 pytestmark = pytest.mark.servers
 
-PAGE = (ROOT / "docs" / "kubernetes.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/start/kubernetes.md").read_text(encoding="utf-8")
 TOKEN, *ON_KUBERNETES = blocks_of(PAGE)
 ASKS = "openbao.org/trigger-backup"
 
@@ -42,6 +42,7 @@ def test_the_first_backup(site: Site, server_binary: Path, tmp_path: Path) -> No
             printed = _paste(terminal, block.text.replace("-n openbao", f"-n {site.namespace}"))
             if ASKS in block.text:
                 site.until("the backup", lambda: site.backup("openbao").get("lastBackupTime"))
+                site.until_told("BackupCompleted", "openbao")
     assert "BackupCompleted" in printed
 
 

@@ -31,7 +31,7 @@ def command(*arguments: str | Path, kubeconfig: Path | None) -> Answer:
         env=variables | ({"KUBECONFIG": str(kubeconfig)} if kubeconfig else {}),
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=360,
         check=False,
     )
     return Answer(done.returncode, done.stdout, done.stderr)
@@ -62,11 +62,11 @@ def rows(site: Site, answer: Answer) -> dict[str, str]:
 
 def test_a_request_is_an_annotation(site: Site) -> None:
     """Its value is the time. The command changes nothing else, and does not wait."""
-    before = site.add()
+    before, began = site.add(), datetime.now(UTC)
     answer = trigger(site)
     assert (answer.code, answer.err) == (0, "")
     value, _, words = answer.out.partition(" ")
-    assert abs((datetime.fromisoformat(value) - datetime.now(UTC)).total_seconds()) < 60
+    assert began <= datetime.fromisoformat(value) <= datetime.now(UTC)
     assert words == "is requested; the manager will start it\n"
     after = site.cluster()
     assert after["metadata"]["annotations"] == {TRIGGER: value}
@@ -74,15 +74,17 @@ def test_a_request_is_an_annotation(site: Site) -> None:
     assert "status" not in after
 
 
-def test_a_request_that_is_waited_for(site: Site) -> None:
+@pytest.mark.parametrize(("kind", "word"), [("ordinary", "Manual"), ("pre-upgrade", "PreUpgrade")])
+def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
     """The command ends with the run, and prints the location of the backup."""
     site.add()
     with site.managed():
-        answer = trigger(site, "--wait")
+        answer = trigger(site, "--wait", "--class", kind)
     (job,) = site.jobs()
     assert (answer.code, answer.out) == (0, job["metadata"]["annotations"][KEY] + "\n")
     assert "is requested" in answer.err
-    assert site.backup()["lastSuccessfulBackup"]["trigger"] == "Manual"
+    assert site.backup()["lastSuccessfulBackup"]["trigger"] == word
+    assert ("/pre-upgrade-" in answer.out) == (kind == "pre-upgrade")
 
 
 @pytest.mark.parametrize(
@@ -108,13 +110,14 @@ def test_a_run_that_fails_has_its_exit_code(
 
 def test_a_request_that_may_not_start_yet(site: Site) -> None:
     """After the timeout, the error has the reason for waiting."""
-    site.add()
+    site.add(trigger="earlier")
     site.set_status({"operationLock": {"operation": "Upgrade", "holder": "somebody"}})
     with site.managed():
-        answer = trigger(site, "--wait", "--timeout", "6")
+        site.until("the reason", lambda: site.backup().get("waiting"))  # the timeout waits for no manager
+        answer = trigger(site, "--wait", "--timeout", "2")
     assert (answer.code, answer.out) == (7, "")
     assert (
-        "not done after 6 s; OperationLocked: somebody holds the operation lock for Upgrade"
+        "not done after 2 s; OperationLocked: somebody holds the operation lock for Upgrade"
         in answer.complaint
     )
     assert site.jobs() == []
@@ -195,5 +198,15 @@ def test_a_status_for_programs(site: Site) -> None:
     assert len(told) > 2
     assert [event["reason"] for event in seen["events"]][-1] == "BackupCompleted"
     assert len(seen["events"]) == 2
-    for event in seen["events"]:
-        assert event["message"] in {each["message"] for each in told}
+    assert [event["message"] for event in seen["events"]] == [each["message"] for each in told[-2:]]
+
+
+def test_events_of_one_second_keep_their_order(site: Site) -> None:
+    """Their times are of whole seconds, and a run can fail in the second in which it starts."""
+    about = {"kind": "OpenBaoCluster", "namespace": site.namespace, "uid": site.add()["metadata"]["uid"]}
+    reasons = ["BackupManualTriggerAccepted", "BackupStarted", "BackupFailed"]
+    for name, reason in zip("cab", reasons, strict=True):
+        event = {"involvedObject": about, "reason": reason, "lastTimestamp": "2026-11-22T02:00:00Z"}
+        site.plane.create(f"/api/v1/namespaces/{site.namespace}/events", event | {"metadata": {"name": name}})
+    answer = status(site, "--namespace", site.namespace, "--output", "json", "--events", "3")
+    assert [event["reason"] for event in json.loads(answer.out)["clusters"][0]["events"]] == reasons

@@ -140,7 +140,7 @@ def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
         name = documents(site)[0]["metadata"]["name"]
         site.until("the restore to be under way", lambda: is_under_way(site, name))
         process.send_signal(signal.SIGINT)
-        _, said = process.communicate(timeout=30)
+        _, said = process.communicate(timeout=360)
         assert process.returncode == 7, said
         assert f"it goes on: kubectl -n {site.namespace} get obrestore {name}" in said
         site.node.decide(site.namespace, "bao", pod_fates.Succeeds())

@@ -35,7 +35,9 @@ class Server(NamedTuple):
         assert answer.status == 422, answer.body
         causes = answer.json()["details"]["causes"]
         # One that belongs to no field says that rules were not looked at, since there is more to say.
-        return {cause["field"]: cause["message"] for cause in causes if cause["field"] != "<nil>"}
+        told = {cause["field"]: cause["message"] for cause in causes if cause["field"] != "<nil>"}
+        # Some versions of Kubernetes name the type of the value.
+        return {field: message.replace(': "object": ', ": ") for field, message in told.items()}
 
     def stored(self, what: dict[str, Any]) -> dict[str, Any]:
         """A right document as it would be stored."""
@@ -54,25 +56,30 @@ def collection(what: dict[str, Any]) -> str:
 def with_our_crds(plane: ControlPlane) -> Server:
     """Install our CRDs, in place of those of earlier tests."""
     server = Server(plane)
-    changed = [_put(plane, crd) for crd in CRDS]
-    if any(changed):
-        wrong = document({"spec.backup.target.s3": {"kmsKeyId": "k"}}), restore_document({S: {"key": "/a"}})
-        wait_until("the schema", lambda: all(server.create(each).status == 422 for each in wrong), seconds=30)
+    outdated = [crd for crd in CRDS if _versions(plane, crd) != crd["spec"]["versions"]]
+    for crd in outdated:
+        plane.replace(DEFINITIONS, crd)
+    if outdated:
+        # The existing operator's CRDs take the first, and refuse the second.
+        probes = (
+            document({"spec.backup.target.s3": {"kmsKeyId": "k"}}),
+            restore_document({S: {"latest": True}}),
+        )
+        wait_until(
+            "the schema", lambda: [server.create(each).status for each in probes] == [422, 201], seconds=30
+        )
+        wait_until("kubectl to know them", lambda: _published(plane), seconds=30)
     return server
 
 
-def _put(plane: ControlPlane, crd: dict[str, Any]) -> bool:
-    """Install the CRD, in place of another one of its name. Returns whether anything was changed."""
-    path = f"{DEFINITIONS}/{crd['metadata']['name']}"
-    there = plane.request("GET", path)
-    if there.status == 404:
-        plane.create(DEFINITIONS, crd)
-        return True
-    found = there.json()
-    if found["spec"]["versions"] == crd["spec"]["versions"]:
-        return False
-    version = {"resourceVersion": found["metadata"]["resourceVersion"]}
-    ours = {**crd, "metadata": crd["metadata"] | version}
-    answer = plane.request("PUT", path, ours)
-    assert answer.status == 200, answer.body
-    return True
+def _versions(plane: ControlPlane, crd: dict[str, Any]) -> object:
+    """The versions of the installed CRD of this name. None if there is none."""
+    there = plane.request("GET", f"{DEFINITIONS}/{crd['metadata']['name']}")
+    return None if there.status == 404 else there.json()["spec"]["versions"]
+
+
+def _published(plane: ControlPlane) -> bool:
+    """Whether the API server describes our fields to clients."""
+    path = "apis/openbao.org/v1alpha1"
+    listed = path in plane.request("GET", "/openapi/v3").json()["paths"]
+    return listed and b"kmsKeyId" in plane.request("GET", f"/openapi/v3/{path}").body

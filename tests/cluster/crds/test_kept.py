@@ -23,6 +23,7 @@ from bao_backup.core.documents.status import (
     CheckAttempt,
     Condition,
     FinishedUpkeep,
+    LatestSnapshot,
     ObservedSchedule,
     OperationLock,
     RepeatedSlots,
@@ -30,6 +31,7 @@ from bao_backup.core.documents.status import (
     UpkeepStatus,
     WaitingSlot,
 )
+from bao_backup.core.schedule.expiry import Expiry
 
 pytestmark = pytest.mark.servers
 
@@ -148,6 +150,7 @@ OUR_STATUS = BackupStatus(
     last_successful_backup=SuccessfulBackup(
         time=MOMENT, key=KEY, size=1, sha256="00", duration="1s", raft_index=2**40, trigger=Trigger.SCHEDULED
     ),
+    latest_snapshot=LatestSnapshot(digest="sha256:" + "0" * 64, cluster_id="c", version="2.7.2", size=1),
     last_handled_manual_trigger="a",
     accepted_trigger="b",
     attempt=ATTEMPT,
@@ -160,6 +163,10 @@ OUR_STATUS = BackupStatus(
     restore_test=UPKEEP,
     prune=UPKEEP,
     copy=UPKEEP,
+    first_seen=MOMENT,
+    expiries=(Expiry(subject="Token", time=MOMENT, issued=MOMENT, renewed=MOMENT, rotated=True),),
+    history="any text",
+    last_recovery_duration="15.2s",
     conditions=(
         Condition(
             type="BackupReady", status="False", reason="StorageDenied", message="denied",
@@ -252,7 +259,7 @@ def test_kubectl_shows_what_matters(server: Server) -> None:
     finally:
         server.plane.request("DELETE", f"{collection(what)}/shown")
     assert narrow.splitlines()[0].split() == [
-        "NAME", "PHASE", "SCHEDULE", "LAST", "BACKUP", "FAILURES", "NEXT", "AGE",
+        "NAME", "PHASE", "SCHEDULE", "LAST", "BACKUP", "FAILURES", "NEXT", "AGE", "READY", "REASON",
     ]  # fmt: skip
     assert all(word in narrow for word in ("Running", "0 2 * * *", " 3 ", "2999-11-23T02:00:00Z"))
     assert KEY not in narrow

@@ -16,6 +16,7 @@ from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import wait_until
 
 from bao_backup.adapters.documents import read_documents
+from bao_backup.adapters.keys.unseal_keys import read_shares
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
 
@@ -24,8 +25,8 @@ pytestmark = pytest.mark.servers
 EXAMPLES = Path(__file__).parents[3] / "docs" / "examples" / "clusters.yaml"
 #: What only the reader can say, or the API server must not: what is told, in place of refused.
 LEFT_TO_THE_READER = [
+    {"spec.backup.target.partSize": "5MB"},
     {"spec.backup.schedule": "0 0 30 2 *"},
-    {"spec.backup.timeZone": "CEST5"},
     {"spec.backup.target.pathPrefix": "a\nb"},
     {"spec.backup.target.endpoint": "https://h:99999"},
     {"spec.connection.addresses": ["unix:///" + "x" * 107]},
@@ -117,13 +118,15 @@ def test_the_message_says_what_is_expected(server: Server) -> None:
     changes = {
         "spec.backup.schedule": "0 0 2 * * *",
         "spec.backup.target.bucket": "a/b",
-        "spec.backup.retention": {"maxAge": "7d"},
+        "spec.backup.retention": {"maxAge": "1y"},
     }
     told = server.wrong_fields(document(changes))
     assert "five fields" in told["spec.backup.schedule"]
     assert "expected a bucket's name" in told["spec.backup.target.bucket"]
-    assert "there is no d or w" in told["spec.backup.retention.maxAge"]
+    assert "expected a duration" in told["spec.backup.retention.maxAge"]
     between = server.wrong_fields(document({"spec.backup.target.gcs": {}}))
+    # Older API servers name the type, too.
+    between = {field: message.replace('"object": ', "") for field, message in between.items()}
     assert between == {"spec.backup.target.gcs": "Invalid value: expected only with provider gcs"}
 
 
@@ -192,3 +195,31 @@ def test_null_is_the_same_as_absent(server: Server) -> None:
     names = ("auth", "retention", "timeZone", "target.gcs", "target.partSize", "target.credentialsSecretRef")
     what = document({f"spec.backup.{name}": None for name in names})
     assert server.stored(what)["spec"] == server.stored(document())["spec"]
+
+
+@pytest.mark.parametrize("form", ["yaml", "json"])
+def test_what_kubectl_get_prints_is_read(server: Server, form: str, tmp_path: Path) -> None:
+    """One object and a list, after kubectl apply; and a Secret with unseal keys."""
+    kubectl, file = server.plane.kubectl, tmp_path / f"got.{form}"
+    names = {"metadata.namespace": "default", "metadata.labels": {"printed": "yes"}}
+    applied = [document({**names, "metadata.name": name}) for name in ("first", "second")]
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": applied}))
+    keys = (b"a" * 33, b"b" * 33)
+    try:
+        kubectl("apply", "-f", str(file))
+        for which, count in (("first", 1), ("--selector=printed", 2)):
+            file.write_text(kubectl("get", "openbaoclusters", which, "-o", form, "--show-managed-fields"))
+            got = [parse_cluster(each.content, strict=True) for each in read_documents(file)]
+            assert [each.spec for each in got] == [parse_cluster(applied[0], strict=True).spec] * count
+            assert not [each.warnings for each in got if each.warnings]
+        secret = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": "first", "labels": {"printed": "yes"}},
+        }
+        file.write_text(json.dumps(secret | {"stringData": {"key1": keys[0].hex(), "key2": keys[1].hex()}}))
+        kubectl("apply", "-f", str(file))
+        for which in ("first", "--selector=printed"):
+            assert read_shares(kubectl("get", "secrets", which, "-o", form).encode()) == keys
+    finally:
+        kubectl("delete", "openbaoclusters,secrets", "--selector=printed")

@@ -10,10 +10,9 @@ from typing import Any
 
 import pytest
 from tests.cluster.conftest import Sites
-from tests.cluster.crds.server import DEFINITIONS
 from tests.cluster.existing_operator.test_stand_in import BACKUP_STATUS
 from tests.cluster.operator.program import Operator
-from tests.cluster.operator.site import CLUSTERS, Site
+from tests.cluster.operator.site import Site
 from tests.cluster.restores.site import (
     KEY,
     ask_for_restore,
@@ -22,14 +21,12 @@ from tests.cluster.restores.site import (
     restore_jobs,
     until_phase,
 )
-from tests.harness.kubernetes import pod_fates
+from tests.harness.kubernetes import existing_operator, pod_fates
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.kubernetes.existing_documents import sample_clusters
-from tests.harness.kubernetes.existing_operator import custom_resource_definitions
 from tests.harness.kubernetes.stand_in_node import StandInNode
-from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.api.names import MEMORY, TRIGGER
+from bao_backup.adapters.kubernetes.api.names import MEMORY, RECORDED, TRIGGER
 
 pytestmark = pytest.mark.servers
 
@@ -47,8 +44,6 @@ THEIRS = {
         }
     ],
 }
-#: All samples' schedules are at quarters of an hour: a slot must not come while its runs are counted.
-QUARTER, LONGEST_TEST = 900, 45
 #: For so long nothing may be written, in seconds.
 REST = 10
 
@@ -62,27 +57,10 @@ def existing_site(
     """A namespace with that operator's CRDs."""
     plane = _plane_without_nodes
     plane.heal()
-    for crd in custom_resource_definitions():
-        install(plane, crd)
+    existing_operator.install(plane)
     sites = Sites(plane, _stand_in_for_all, tmp_path_factory.mktemp("existing"), "existing")
-    site = sites.make()
-    probe = site.document("probe", suspend=True)
-    path = f"{CLUSTERS.format(site.namespace)}?dryRun=All"
-    wait_until("the schema", lambda: "suspend" not in backup_of(plane.create(path, probe)), seconds=30)
-    yield site
+    yield sites.make()
     sites.close()
-
-
-def install(plane: ControlPlane, crd: dict[str, Any]) -> None:
-    """Install the CRD in place of the present one."""
-    path = f"{DEFINITIONS}/{crd['metadata']['name']}"
-    there = plane.request("GET", path)
-    if there.status == 404:
-        plane.create(DEFINITIONS, crd)
-        return
-    version = {"resourceVersion": there.json()["metadata"]["resourceVersion"]}
-    answer = plane.request("PUT", path, crd | {"metadata": crd["metadata"] | version})
-    assert answer.status == 200, answer.body
 
 
 def backup_of(document: dict[str, Any]) -> dict[str, Any]:
@@ -98,20 +76,14 @@ def operator(existing_site: Site) -> Iterator[Operator]:
         yield operator
 
 
-@pytest.fixture(autouse=True)
-def between_slots() -> None:
-    """Wait, if necessary, so that no slot of the samples comes during the test."""
-    left = QUARTER - datetime.now(UTC).timestamp() % QUARTER
-    if left < LONGEST_TEST:
-        time.sleep(left + 1)
-
-
 def asked(existing_site: Site, prefix: str) -> dict[str, dict[str, Any]]:
     """All samples with a requested run, in a cluster that runs: name -> document."""
     documents = {}
     for document in sample_clusters(existing_site.namespace):
         name = f"{prefix}-{document['metadata']['name']}"
         document["metadata"] |= {"name": name, "annotations": {TRIGGER: "please", "their/own": "note"}}
+        if "backup" in document["spec"]:  # no slot may come while runs are counted
+            backup_of(document)["schedule"] = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
         existing_site.create(document)
         existing_site.set_status(THEIRS, name)
         documents[name] = existing_site.cluster(name)
@@ -123,12 +95,20 @@ def with_backups(documents: dict[str, dict[str, Any]]) -> list[str]:
     return [name for name, document in documents.items() if "backup" in document["spec"]]
 
 
+def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
+    """Wait until those that have backups have a Job whose end is in the status."""
+
+    def recorded(name: str) -> bool:
+        return any(RECORDED in job["metadata"]["annotations"] for job in site.jobs(name))
+
+    site.until("the ends of all runs", lambda: all(map(recorded, with_backups(documents))))
+
+
 def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -> None:
     """Each sample gets a Job and a status in that operator's fields, and foreign fields stay."""
     site = existing_site
     documents = asked(site, "sample")
-    for name in with_backups(documents):
-        site.until(f"{name}'s success", lambda name=name: "lastBackupName" in site.backup(name))  # type: ignore[misc] # bound now
+    until_recorded(site, documents)
     site.until_at_rest()
     for name in with_backups(documents):
         now, (job,) = site.cluster(name), site.jobs(name)
@@ -141,6 +121,7 @@ def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -
         assert now["spec"] == documents[name]["spec"]
         theirs = deepcopy(now["status"])
         del theirs["backup"]
+        assert theirs["conditions"].pop()["type"] == "Ready", "ours stands behind theirs"
         assert theirs == THEIRS, "theirs stays, and no lock is left"
     assert operator.running
 
@@ -150,7 +131,8 @@ def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operat
     site = existing_site
     documents = asked(site, "alone")
     (name,) = documents.keys() - set(with_backups(documents))
-    site.until("the request to be told of", lambda: site.told("BackupBlocked", name))
+    site.until_told("BackupBlocked", name)
+    until_recorded(site, documents)
     site.until_at_rest()
     assert site.jobs(name) == []
     assert "NotConfigured" in site.told("BackupBlocked", name)[0]
@@ -159,19 +141,18 @@ def test_one_without_backups_is_left_alone(existing_site: Site, operator: Operat
 
 
 def test_nothing_is_written_at_rest(existing_site: Site, operator: Operator) -> None:
-    """There is no write in ten seconds, and no repeated one after a restart."""
+    """There is no request in ten seconds, and no repeated write after a restart."""
     site = existing_site
     documents = asked(site, "rest")
-    for name in with_backups(documents):
-        site.until(f"{name}'s success", lambda name=name: "lastBackupName" in site.backup(name))  # type: ignore[misc] # bound now
+    until_recorded(site, documents)
     since = site.until_at_rest()
-    time.sleep(REST)
-    assert [(each.method, each.path, each.body) for each in site.proxy.requests(since=since)] == []
+    site.until_at_rest(quiet=REST)
+    assert [(each.method, each.path, each.body) for each in site.proxy.writes(since=since)] == []
     before = {name: site.cluster(name) for name in documents}
     operator.kill()
     since = time.monotonic()
     operator.start()
-    time.sleep(REST)
+    site.until_at_rest(quiet=REST)
     wrote = site.proxy.writes(since=since)
     assert [(each.method, each.path, each.body) for each in wrote] == []
     assert {name: site.cluster(name) for name in documents} == before
@@ -205,7 +186,7 @@ def test_the_manager_remembers(existing_site: Site, operator: Operator) -> None:
 WRONG: dict[str, tuple[str, Any]] = {
     "wrong-words": ("schedule", "every night"),
     "wrong-fields": ("schedule", "0 0 2 * * *"),
-    "wrong-age": ("retention", {"maxAge": "7d"}),
+    "wrong-age": ("retention", {"maxAge": "1y"}),
 }
 
 
@@ -217,12 +198,14 @@ def test_a_wrong_document_that_those_crds_take(existing_site: Site, operator: Op
     backup_of(document)[field] = value
     site.create(document)
     site.set_status(THEIRS, name)
-    site.until("the event", lambda: site.told("InvalidDocument", name))
-    assert f"spec.backup.{field}" in site.told("InvalidDocument", name)[0]
+    assert f"spec.backup.{field}" in site.until_told("InvalidDocument", name)[0]
     site.until_at_rest()
     assert site.jobs(name) == []
     assert "operationLock" not in site.status(name)
-    assert site.status(name)["conditions"] == THEIRS["conditions"]
+    site.until("our condition", lambda: len(site.status(name)["conditions"]) == 2)
+    *theirs, ours = site.status(name)["conditions"]
+    assert theirs == THEIRS["conditions"]
+    assert (ours["type"], ours["status"]) == ("Ready", "False")
     assert operator.is_alive()
 
 

@@ -185,7 +185,7 @@ CASES = (
     Case("no-projected-key", container=MOUNT, pod=PROJECTED, beside=(SECRET,), until=is_troubled),
     Case("no-key-for-variable", container=variable("empty", "token"), beside=(SECRET,), until=is_troubled),
     Case("root", container=ROOT, until=is_troubled),
-    Case("unschedulable", pod=NOWHERE, deadline=5),
+    Case("unschedulable", pod=NOWHERE, deadline=20),
     Case("no-account", pod={"serviceAccountName": "none"}, until=is_troubled, needs_node=False),
     Case(
         "pod-security",

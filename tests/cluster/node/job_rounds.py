@@ -10,12 +10,13 @@ from tests.adapters.kubernetes.job_outcome.recorded import Seen
 from tests.cluster.node.job_cases import Case, clear, end, is_over, is_running, job_of, look, nothing, prepare
 from tests.harness.errors import HarnessError
 from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.process import SLOWER
 
 from bao_backup.adapters.kubernetes.job_outcome.outcome import START_LIMIT, could_not_start
 from bao_backup.adapters.kubernetes.job_outcome.reasons import ended_because
 
 #: Half a minute where nothing else runs.
-PATIENCE = 150.0
+PATIENCE = 150.0 * SLOWER
 
 
 def play(plane: ControlPlane, cases: Sequence[Case], image: str) -> dict[str, list[Seen]]:

@@ -37,7 +37,7 @@ class Release(Running):
 
     def stop(self) -> None:
         """Take all back."""
-        how = ("--ignore-not-found", "--wait=true", "--timeout=60s", "-f", "-")
+        how = ("--ignore-not-found", "--wait=true", "--timeout=6m", "-f", "-")
         self.plane.kubectl("delete", *how, stdin=_listed(self.objects))
 
     def operator(self, log: Path, image: str, options: Sequence[str] = ()) -> Operator:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import json
 import os
 import signal
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import yaml
 from tests.cluster.node.site import NodeSite
-from tests.cluster.operator.site import RESTORES
+from tests.cluster.operator.site import CLUSTERS, RESTORES
 from tests.harness.kubernetes import account_logins
 from tests.harness.process import complete_lines
 from tests.servers.policies.site import paste
@@ -109,20 +110,37 @@ class RestoreSite:
         )
 
     def version(self) -> str:
-        """The newest version of all restores here, for `phases`."""
+        """The newest version of all restores here, for `history`."""
         found: str = self.plane.request("GET", self._restores).json()["metadata"]["resourceVersion"]
         return found
 
-    def phases(self, name: str, since: str) -> list[str]:
-        """Each phase of a restore since then, as a watch shows them. "" is none yet."""
-        path = f"{self._restores}?watch=true&resourceVersion={since}&timeoutSeconds=1"
-        found: list[str] = []
-        for line in self.plane.request("GET", path).body.splitlines():
-            seen = json.loads(line)["object"]
-            phase = (seen.get("status") or {}).get("phase", "")
-            if seen["metadata"]["name"] == name and phase not in found[-1:]:
-                found.append(phase)
+    def history(self, path: str, last: Callable[[Json], bool], since: str) -> list[Json]:
+        """Each version of an object since then, as a watch shows them, up to the first one that is `last`."""
+        collection, _, name = path.rpartition("/")
+        query = f"watch=true&fieldSelector=metadata.name={name}&resourceVersion={since}&timeoutSeconds=1"
+        found: list[Json] = []
+
+        def complete() -> bool:
+            lines = self.plane.request("GET", f"{collection}?{query}").body.splitlines()
+            found[:] = [json.loads(line)["object"] for line in lines]
+            return any(map(last, found))
+
+        self.until(f"the history of {name}", complete)
+        return found[: [*map(last, found)].index(True) + 1]
+
+    def phases(self, name: str, since: str) -> dict[int, str]:
+        """A restore's phases since then until `Completed`, by the version that began each. "": none yet."""
+        found: dict[int, str] = {}
+        for seen in self.history(f"{self._restores}/{name}", lambda each: _phase(each) == "Completed", since):
+            if _phase(seen) not in list(found.values())[-1:]:
+                found[_version(seen)] = _phase(seen)
         return found
+
+    def lock_at(self, cluster: str, version: int, since: str) -> Json:
+        """The lock at this version of the API server's data. The cluster must change afterwards."""
+        path = f"{CLUSTERS.format(self.namespace)}/{cluster}"
+        *_, then, _ = self.history(path, lambda each: _version(each) > version, since)
+        return then["status"].get("operationLock") or {}
 
     def lock(self, cluster: str) -> Json:
         """The cluster's operation lock. Empty if it is free."""
@@ -132,3 +150,11 @@ class RestoreSite:
     def log(self, name: str) -> str:
         """The log of a restore's Job, with times."""
         return self.plane.kubectl("logs", f"job/restore-{name}", "-n", self.namespace, "--timestamps")
+
+
+def _phase(restore: Json) -> str:
+    return (restore.get("status") or {}).get("phase", "")
+
+
+def _version(what: Json) -> int:
+    return int(what["metadata"]["resourceVersion"])

@@ -148,7 +148,7 @@ def test_what_kubectl_shows(site: NodeSite, on_request: dict[str, Any]) -> None:
     columns = re.split(r"\s{2,}", head.strip())
     assert columns == [
         *("NAME", "PHASE", "SCHEDULE", "LAST BACKUP", "FAILURES", "NEXT", "AGE"),
-        *("BACKUP READY", "LAST KEY"),
+        *("READY", "REASON", "BACKUP READY", "LAST KEY"),
     ]
     line = next(line for line in lines if line.startswith("on-request "))
     values = {name: line[head.index(name) :].split()[0] for name in columns if name != "PHASE"}

@@ -51,7 +51,8 @@ def site(node_site: NodeSite, manager: Operator, silent_server: str) -> NodeSite
     node_site.add(
         "too-slow",
         trigger="please",
-        activeDeadlineSeconds=60,
+        # The pod must start within a quarter of it.
+        activeDeadlineSeconds=180,
         spec={"connection": to(silent_server)},
     )
     return node_site
@@ -99,7 +100,7 @@ def test_too_little_memory(site: NodeSite) -> None:
 
 def test_a_deadline(site: NodeSite, silent_server: str) -> None:
     """The executor ends before Kubernetes deletes its pod, so that it can report the reason."""
-    message = failed(site, "too-slow", "NoLeader")
+    message = failed(site, "too-slow", "NoLeader", GIVEN_UP)
     assert f"{silent_server}: no answer" in message
     connection = {"addresses": site.openbao.addresses}
     site.change("too-slow", {"spec": {"connection": connection, "backup": {"activeDeadlineSeconds": 600}}})

@@ -21,6 +21,7 @@ from tests.cluster.restores.site import (
     restore_jobs,
     told_at_restore,
     until_phase,
+    until_recorded,
 )
 from tests.harness.kubernetes import jobs
 from tests.harness.node.node import Node
@@ -32,8 +33,8 @@ from bao_backup.core.catalog.names import parse_key
 pytestmark = pytest.mark.servers
 
 Json = dict[str, Any]
-#: So slowly goes a safety backup that is held: in bytes a second.
-SLOWLY = 24 << 10
+#: So slowly goes a safety backup that is held, in bytes a second: it outlasts the other tests on any machine.
+SLOWLY = 8 << 10
 #: So much of a snapshot has been sent when the sending stops, in bytes.
 SENT = 2 << 20
 
@@ -99,10 +100,10 @@ def back(site: RestoreSite) -> Restored:
     site.openbao.ask("DELETE", "secret/removed")
     since = site.version()
     document = site.restore("back", "bao", {"latest": True})
-    site.until("the restore to be under way", lambda: is_under_way(site, "back"), seconds=60)
-    lock = site.lock("bao")
     status = until_phase(site, "back", "Completed", seconds=120)
-    return Restored(key, document, status, site.phases("back", since), lock)
+    phases = site.phases("back", since)
+    (running,) = (version for version, phase in phases.items() if phase == "Running")
+    return Restored(key, document, status, list(phases.values()), site.lock_at("bao", running, since))
 
 
 def data(site: RestoreSite) -> dict[str, Json | None]:
@@ -132,6 +133,7 @@ def test_its_phases(site: RestoreSite, back: Restored) -> None:
     assert back.phases == ["", "Validating", "Running", "Completed"]
     assert (back.lock["operation"], back.lock["holder"]) == ("Restore", "openbaorestore/back")
     site.until("the lock to be free", lambda: not site.lock("bao"))
+    until_recorded(site, "back")
     assert told_at_restore(site, "back") == ["RestoreValidationStarted", "RestoreStarted", "RestoreCompleted"]
     times = [
         back.document["metadata"]["creationTimestamp"],
@@ -178,7 +180,7 @@ def orphan(site: RestoreSite, slow_way: TcpProxy, back: Restored) -> Orphan:
     slow_way.throttle(SLOWLY)
     site.restore("orphan", "held", {"key": back.key})
     site.until("the safety backup", lambda: "backing up" in said(site, "orphan"), seconds=60)
-    slot = (datetime.now(UTC) + timedelta(seconds=65)).replace(second=0, microsecond=0)
+    slot = (datetime.now(UTC) + timedelta(seconds=90)).replace(second=0, microsecond=0)
     schedule = f"{slot.minute} {slot.hour} {slot.day} {slot.month} *"
     site.on.change("held", {"spec": {"backup": {"schedule": schedule}}})
     assert site.lock("held")["holder"] == "openbaorestore/orphan"
@@ -229,7 +231,7 @@ def test_a_restore_that_ends_while_it_sends(
     sent = site.submissions("cut")
     stalling_way.set(ByteFault(ByteFaultKind.STALL, SENT, Way.UP))
     site.restore(how, "cut", {"key": back.key})
-    assert stalling_way.reached.wait(60), said(site, how)
+    site.until("the sending to stall", stalling_way.reached.is_set)
     kill(site, how)
     status = until_phase(site, how, "Failed", seconds=90)
     site.until("the lock to be free", lambda: not site.lock("cut"))

@@ -14,6 +14,7 @@ from typing import Any
 from tests.core.admission.lists import ALLOW_EVERYTHING
 from tests.harness import client
 from tests.harness.errors import HarnessError
+from tests.harness.kubernetes.control_plane import PATIENCE
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess, complete_lines, wait_until
 from tests.harness.running import Running
@@ -72,7 +73,7 @@ class Operator(Running):
         """Ask it to end."""
         os.kill(self._process.pid, signal.SIGTERM)
 
-    def wait_ended(self, seconds: float = 20) -> None:
+    def wait_ended(self, seconds: float = PATIENCE) -> None:
         """Wait until it has ended, whyever."""
         wait_until(f"{self.name} to end", lambda: not self.running, seconds=seconds, log=self.log)
 
@@ -95,7 +96,7 @@ class Operator(Running):
 
     def _probe(self, path: str) -> bool:
         try:
-            return client.request("GET", f"http://127.0.0.1:{self.port}{path}", timeout=5).status == 200
+            return client.request("GET", f"http://127.0.0.1:{self.port}{path}").status == 200
         except HarnessError:
             return False
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 from tests.cluster.operator.site import Site
 from tests.harness.kubernetes.api_request import ApiRequest, Match
+from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 
 from bao_backup.adapters.kubernetes.api.names import TRIGGER
 
@@ -84,6 +86,14 @@ def that(name: str, cluster: str) -> Match:
             and cluster_of(request) == cluster
         )
     )
+
+
+@contextmanager
+def runs_go_on(site: Site, cluster: str) -> Iterator[None]:
+    """Inside, the cluster's runs do not end. Otherwise "forget-request" may become a part of "outcome"."""
+    site.node.decide(site.namespace, cluster, Hangs())
+    yield
+    site.node.decide(site.namespace, cluster, Succeeds())
 
 
 def faults_in(site: Site, cluster: str, *, jobs: int = 1) -> dict[str, Any]:

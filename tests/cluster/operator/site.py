@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.cluster.operator.program import Operator
+from tests.cluster.operator.waits import wait_for_rest
 from tests.deploy.installs import LEASE, RIGHTS
 from tests.harness import client
 from tests.harness.kubernetes.api_proxy import ApiProxy
@@ -97,6 +98,8 @@ class Site:
         subject = {"kind": "ServiceAccount", "name": ACCOUNT, "namespace": self.namespace}
         binding = {"metadata": metadata, "roleRef": reference, "subjects": [subject]}
         made = self.plane.create(f"{path}/{kind.lower()}bindings", binding)
+        user = f"system:serviceaccount:{self.namespace}:{ACCOUNT}"
+        self.plane.until_allowed(user, max(rights), "" if wide else namespace, *names[:1])
         return f"{path}/{kind.lower()}bindings/{made['metadata']['name']}"
 
     def new_proxy(self) -> ApiProxy:
@@ -302,14 +305,22 @@ class Site:
         )
         return self.backup(name)
 
-    def until_at_rest(self, *, seconds: float = PATIENCE, quiet: float = 2.5) -> float:
-        """Wait until the manager only writes its Lease. Returns time.monotonic()."""
+    def until_told(self, reason: str, name: str = "bao") -> list[str]:
+        """Wait for an event with this reason: it comes after the status. Returns as `told`."""
+        self.until(f"the event {reason} of {name}", lambda: self.told(reason, name))
+        return self.told(reason, name)
 
-        def silent() -> bool:
-            wrote = self.proxy.writes(without=("leases",))
-            return not wrote or time.monotonic() - wrote[-1].at > quiet
+    def until_watching(self) -> None:
+        """Wait until a manager of one namespace watches clusters, restores and Jobs. It is ready earlier."""
+        self.until("three watches", lambda: len(self.proxy.open_watches()) == 3)
 
-        self.until("the manager to be at rest", silent, seconds=seconds)
+    def until_at_rest(self, *, quiet: float = 2.5) -> float:
+        """Wait until, for `quiet` seconds from now on, the manager only keeps its Lease and its watches.
+
+        Time counts only while manager and API server answer. Returns time.monotonic().
+        """
+        running = [each for each in self._operators if each.running]
+        wait_for_rest(self.plane, self.proxy, running, quiet, without=LEASE_NAME)
         return time.monotonic()
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import itertools
+from contextlib import nullcontext
 
 import pytest
 from tests.cluster.operator.program import Operator
-from tests.cluster.operator.run_writes import WRITES, faults_in, that, write_of
+from tests.cluster.operator.run_writes import WRITES, faults_in, runs_go_on, that, write_of
 from tests.cluster.operator.site import Site
 from tests.harness.kubernetes import pod_fates
 
@@ -40,7 +41,9 @@ def test_the_writes_of_a_run(shared_site: Site, operator: Operator) -> None:
     site, cluster = shared_site, new_cluster(shared_site)
     site.until_at_rest()
     site.proxy.clear()
-    site.ask("please", cluster)
+    with runs_go_on(site, cluster):
+        site.ask("please", cluster)
+        site.until("the request to be forgotten", lambda: site.proxy.writes(that("forget-request", cluster)))
     site.until_settled(cluster)
     site.until_at_rest()
     assert sorted(write_of(each) for each in site.proxy.writes()) == sorted(WRITES)
@@ -53,8 +56,9 @@ def test_request(shared_site: Site, operator: Operator, when: str, write: str) -
     """A request leads to exactly one Job, the status is right, and the lock is free."""
     site, cluster = shared_site, new_cluster(shared_site)
     kill_at(site, operator, when, write, cluster)
-    site.ask("please", cluster)
-    operator.wait_ended()
+    with runs_go_on(site, cluster) if write == "forget-request" else nullcontext():
+        site.ask("please", cluster)
+        operator.wait_ended()
     operator.start()
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}

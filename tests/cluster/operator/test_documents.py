@@ -15,7 +15,7 @@ pytestmark = pytest.mark.servers
 #: What our own CRD lets pass, since only the reader can judge it: field -> its wrong value, and words.
 WRONG: dict[str, tuple[Any, str]] = {
     "schedule": ("0 0 30 2 *", "day-of-month"),
-    "timeZone": ("CEST5", "IANA"),
+    "timeZone": ("posix/Nowhere", "IANA"),
     "target.pathPrefix": ("a\nb", "expected"),
     "target.endpoint": ("https://h:99999", "expected a URL"),
 }
@@ -42,15 +42,12 @@ def test_a_wrong_document(shared_site: Site, operator: Operator, field: str) -> 
     site.create(document)
     neighbour = f"beside-{cluster}"
     site.add(neighbour, trigger="please")
-    site.until(
-        "the condition", lambda: site.condition("DocumentValid", cluster).get("status") == "False", seconds=10
-    )
+    site.until("the condition", lambda: site.condition("DocumentValid", cluster).get("status") == "False")
     for condition in (site.condition("DocumentValid", cluster), site.condition("BackupReady", cluster)):
         assert (condition["status"], condition["reason"]) == ("False", "InvalidDocument")
         assert f"spec.backup.{field}: " in condition["message"]
         assert words in condition["message"]
-    site.until("the event", lambda: site.told("InvalidDocument", cluster))
-    (event,) = site.told("InvalidDocument", cluster)
+    (event,) = site.until_told("InvalidDocument", cluster)
     assert f"spec.backup.{field}: " in event
     site.until_settled(neighbour)
     assert faults_in(site, neighbour) == {}

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from tests.cluster.operator.program import Operator
-from tests.cluster.operator.run_writes import PATCHES, WRITES, faults_in, that
+from tests.cluster.operator.run_writes import PATCHES, WRITES, faults_in, runs_go_on, that
 from tests.cluster.operator.site import CLUSTERS, Site
 from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import Rule
@@ -63,8 +63,11 @@ def befall_each(site: Site, operator: Operator, fault: str, befall: Befall, writ
     site.proxy.clear()
     clusters = {f"{fault}-{write}": write for write in writes}
     rules = {cluster: befall(site, write, cluster) for cluster, write in clusters.items()}
-    for cluster in clusters:
-        site.add(cluster, trigger="please")
+    forgetting = f"{fault}-forget-request"
+    with runs_go_on(site, forgetting):
+        for cluster in clusters:
+            site.add(cluster, trigger="please")
+        site.until("the request to be forgotten", rules[forgetting].reached.is_set)
     for cluster in clusters:
         site.until_settled(cluster)
     assert [cluster for cluster, rule in rules.items() if not rule.befallen] == []

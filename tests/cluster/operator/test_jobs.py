@@ -12,6 +12,7 @@ from tests.cluster.conftest import Sites
 from tests.cluster.operator.program import Operator
 from tests.cluster.operator.run_writes import faults_in
 from tests.cluster.operator.site import CLUSTERS, JOBS, Site
+from tests.cluster.operator.waits import allow_jobs, forbid_jobs
 from tests.deploy.installs import RIGHTS
 from tests.harness.kubernetes import pod_fates
 
@@ -65,8 +66,7 @@ def test_a_failed_request(
     assert (ready["status"], ready["reason"]) == ("False", reason)
     assert backup["attempt"]["settled"] is True
     assert "operationLock" not in site.status(cluster)
-    site.until("the event", lambda: site.told("BackupFailed", cluster))
-    assert site.told("BackupFailed", cluster) == [f"{reason}: {backup['lastFailureMessage']}"]
+    assert site.until_told("BackupFailed", cluster) == [f"{reason}: {backup['lastFailureMessage']}"]
     site.until_settled(cluster)
     assert operator.running
 
@@ -84,7 +84,10 @@ def test_a_failed_slot(shared_site: Site, operator: Operator) -> None:
     again = datetime.fromisoformat(attempt["retryAt"]) - datetime.fromisoformat(backup["lastFailureTime"])
     assert timedelta(seconds=58) < again < timedelta(seconds=62)
     assert "operationLock" not in site.status(cluster)
-    assert "tried again at" in site.told("BackupFailed", cluster)[0]
+    assert "tried again at" in site.until_told("BackupFailed", cluster)[0]
+    # Its retries would fail during later tests.
+    site.until_settled(cluster)
+    site.delete(f"{CLUSTERS.format(site.namespace)}/{cluster}")
     assert operator.running
 
 
@@ -98,8 +101,12 @@ def test_retention(shared_site: Site, operator: Operator) -> None:
     condition = site.condition("RetentionEnforced", cluster)
     assert (condition["status"], condition["message"]) == ("True", "7 kept, 2 dropped")
     assert site.told("RetentionApplied", cluster) == ["7 kept, 2 dropped"]
-    dropped = [line for line in operator.metrics().splitlines() if "dropped" in line or "deleted" in line]
-    assert [line for line in dropped if f'name="{cluster}"' in line and line.endswith(" 2.0")]
+
+    def counted() -> list[str]:
+        dropped = [line for line in operator.metrics().splitlines() if "dropped" in line or "deleted" in line]
+        return [line for line in dropped if f'name="{cluster}"' in line and line.endswith(" 2.0")]
+
+    site.until("the metric", counted)
 
 
 # --- history -----------------------------------------------------------------------------------
@@ -149,7 +156,10 @@ def test_a_cluster_is_deleted_while_its_run_is_under_way(shared_site: Site, oper
     site.add(cluster, trigger="please")
     site.until("the run", lambda: [job for job in site.jobs(cluster) if job["status"].get("ready")])
     site.delete(f"{CLUSTERS.format(site.namespace)}/{cluster}")
+    account = f"/api/v1/namespaces/{site.namespace}/serviceaccounts/{cluster}-backup-serviceaccount"
     site.until("the Job to be gone", lambda: site.jobs(cluster) == [])
+    site.until("its account to be gone", lambda: site.plane.request("GET", account).status == 404)
+    site.until_at_rest(quiet=1)
     site.node.decide(site.namespace, cluster, pod_fates.Succeeds())
     before = len(operator.lines())
     site.add(cluster, trigger="please")
@@ -164,11 +174,7 @@ def test_a_cluster_is_deleted_while_its_run_is_under_way(shared_site: Site, oper
 
 def test_a_quota_refuses_jobs(site: Site) -> None:
     """The failure names the quota, and no lock is left. Without the quota, a request succeeds."""
-    path = f"/api/v1/namespaces/{site.namespace}/resourcequotas"
-    site.plane.create(path, {"metadata": {"name": "none"}, "spec": {"hard": {"count/jobs.batch": "0"}}})
-    site.until(
-        "the quota to hold", lambda: site.plane.request("GET", f"{path}/none").json()["status"].get("hard")
-    )
+    forbid_jobs(site.plane, site.namespace)
     with site.managed() as operator:
         site.add(trigger="please")
         backup = until_failed(site, "bao", "KubernetesDenied")
@@ -177,8 +183,7 @@ def test_a_quota_refuses_jobs(site: Site) -> None:
         assert site.jobs() == []
         site.until_at_rest()
         assert site.backup()["consecutiveFailures"] == 1
-        site.delete(f"{path}/none")
-        site.until("the quota to be gone", lambda: site.plane.request("GET", f"{path}/none").status == 404)
+        allow_jobs(site.plane, site.namespace)
         site.ask("again")
         site.until("the success", lambda: site.backup().get("successfulBackups") == 1)
         assert operator.metrics().count("\n") > 0

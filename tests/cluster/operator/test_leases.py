@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -21,10 +21,8 @@ pytestmark = pytest.mark.servers
 
 LEASES = Match(resource="leases")
 LEADING = "leading: this replica has the Lease"
-#: The Lease's duration, and the time between two tries for it.
-TAKEN_OVER_WITHIN = timedelta(seconds=15 + 2)
-#: For a machine that is busy with other things.
-SLACK = timedelta(seconds=15)
+#: A replica reads the Lease every 2 s, and it lasts 15 s. Reads are counted: a busy machine makes no more.
+READS_OF_A_LEASE = 9
 
 
 @dataclass
@@ -60,10 +58,10 @@ def holder(site: Site) -> str:
     return lease["spec"].get("holderIdentity") or ""
 
 
-def when_said(operator: Operator, message: str) -> datetime:
-    """The time of the first log line with this reason."""
-    line = next(line for line in operator.lines() if line["message"].startswith(message))
-    return datetime.fromisoformat(line["time"])
+def reads_until_taken(proxy: ApiProxy, since: float) -> int:
+    """How often a replica read the Lease from then on, until it wrote it."""
+    asked = proxy.requests(Match(resource="leases", name=LEASE_NAME), since=since)
+    return [(each.method, each.status) for each in asked].index(("PUT", 200))
 
 
 def test_one_decides(site: Site) -> None:
@@ -82,12 +80,11 @@ def test_one_decides(site: Site) -> None:
     site.node.decide(site.namespace, "d", pod_fates.Hangs())
     site.add("d", trigger="please")
     site.until("a run to be under way", lambda: site.jobs("d"))
-    began = time.monotonic()
     pair.first.stop()
-    site.until("the second to lead", pair.second.leads, seconds=10)
-    assert time.monotonic() - began < 3 + SLACK.seconds
-    given_back = when_said(pair.first, "stopped")
-    assert when_said(pair.second, LEADING) - given_back < timedelta(seconds=3)
+    release = [each for each in pair.first_proxy.writes(LEASES) if each.status == 200][-1]
+    assert release.json()["spec"]["holderIdentity"] == ""
+    site.until("the second to lead", pair.second.leads)
+    assert reads_until_taken(pair.second_proxy, release.at) < READS_OF_A_LEASE / 2
     site.node.decide(site.namespace, "d", pod_fates.Succeeds())
     site.until_settled("d")
     assert faults_in(site, "d") == {}
@@ -140,8 +137,9 @@ def test_the_other_takes_over(sites: Sites) -> None:
         pair.site.node.decide(pair.site.namespace, "bao", pod_fates.Succeeds())
     for name, pair in pairs.items():
         pair.site.until(f"{name}: the other one to lead", lambda pair=pair: leader_of(pair), seconds=60)  # type: ignore[misc] # bound now
-    assert time.monotonic() - began < (TAKEN_OVER_WITHIN + SLACK).seconds
     for name, pair in pairs.items():
+        proxy = pair.first_proxy if leader_of(pair) is pair.first else pair.second_proxy
+        assert reads_until_taken(proxy, began) < 2 * READS_OF_A_LEASE, name
         pair.site.until_settled()
         assert {name: faults_in(pair.site, "bao")} == {name: {}}
         if ENDS[name][1]:

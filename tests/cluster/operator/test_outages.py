@@ -12,6 +12,9 @@ from tests.cluster.operator.run_writes import faults_in
 from tests.cluster.operator.site import CLUSTERS, RESTORES, Site
 from tests.harness.kubernetes import pod_fates
 from tests.harness.kubernetes.api_request import Match
+from tests.harness.kubernetes.api_watches import Loss
+
+from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 
 #: A connection of the harness whose TLS handshake is cut off by the API server's end is left open by
 #: asyncio (Python 3.11), which says so when it is collected.
@@ -31,6 +34,7 @@ def operator(shared_site: Site, survivor: Operator) -> Iterator[Operator]:
     """It is the same process before and after each test, and nothing befalls it yet."""
     shared_site.proxy.clear()
     shared_site.plane.heal()
+    shared_site.until_watching()
     yield survivor
     gc.collect()
     assert survivor.is_alive()
@@ -56,9 +60,16 @@ def restore(site: Site, cluster: str) -> str:
     return path
 
 
-def until_watched(site: Site, kind: str) -> None:
-    """Wait until the manager watches the kind again."""
-    site.until(f"a watch of {kind}", lambda: site.proxy.open_watches(Match(resource=kind)))
+def lose_events(site: Site, kind: str) -> Loss:
+    """Lose all events of one watch: a later one, even a bookmark, would make the manager skip the lost ones.
+
+    The watch is new, so it does not end by itself meanwhile.
+    """
+    assert site.proxy.end_watches(Match(resource=kind)) == 1
+    site.until_watching()
+    site.until_at_rest()
+    (watch,) = site.proxy.open_watches(Match(resource=kind))
+    return site.proxy.lose_events(lambda _: True, Match(where=lambda request: request is watch))
 
 
 # --- the API server ----------------------------------------------------------------------------
@@ -108,7 +119,8 @@ def test_expired_watch(shared_site: Site, operator: Operator, kind: str) -> None
     site.node.decide(site.namespace, cluster, pod_fates.Succeeds())
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
-    until_watched(site, "openbaorestores")
+    site.until_watching()
+    site.until_at_rest(quiet=0.5)
     site.ask("again", cluster)
     site.until("the restore to block", lambda: site.backup(cluster).get("waiting"))
     assert site.backup(cluster)["waiting"]["reason"] == "RestoreInProgress"
@@ -123,16 +135,12 @@ def test_lost_end_of_a_run(shared_site: Site, operator: Operator) -> None:
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.add(cluster, trigger="please")
     site.until("the run to be under way", lambda: under_way(site, cluster))
-    site.until_at_rest()
-    of_the_job = Match(resource="jobs")
-    loss = site.proxy.lose_events(lambda event: is_about(event, f"backup-{cluster}-"), of_the_job)
+    loss = lose_events(site, "jobs")
     site.node.decide(site.namespace, cluster, pod_fates.Succeeds())
-    site.until("the Job's end", lambda: [j for j in site.jobs(cluster) if j["status"].get("succeeded")])
-    assert loss.reached.wait(10)
+    site.until("the Job's end", lambda: [job for job in lost(loss, f"backup-{cluster}-") if is_finished(job)])
     site.until_at_rest()
     assert "lastBackupName" not in site.backup(cluster)
-    loss.remove()
-    assert site.proxy.end_watches(of_the_job) == 1
+    assert site.proxy.end_watches(loss.match) == 1
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert operator.running
@@ -143,15 +151,12 @@ def test_lost_request(shared_site: Site, operator: Operator) -> None:
     site, cluster = shared_site, "lost-request"
     site.add(cluster)
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
-    site.until_at_rest()
-    of_clusters = Match(resource="openbaoclusters")
-    loss = site.proxy.lose_events(lambda event: is_about(event, cluster), of_clusters)
+    loss = lose_events(site, "openbaoclusters")
     site.ask("please", cluster)
-    assert loss.reached.wait(10)
+    site.until("its event", lambda: lost(loss, cluster))
     site.until_at_rest()
     assert site.jobs(cluster) == []
-    loss.remove()
-    assert site.proxy.end_watches(of_clusters) == 1
+    assert site.proxy.end_watches(loss.match) == 1
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert operator.running
@@ -162,17 +167,12 @@ def test_lost_deletion(shared_site: Site, operator: Operator) -> None:
     site = shared_site
     site.add("stays")
     site.add("goes")
-    site.until("both to be told of", lambda: told_of(operator) >= {"stays", "goes"})
-    of_clusters = Match(resource="openbaoclusters")
-    # The manager opens a watch again after five minutes, and lists all clusters then. Begin with a new one.
-    assert site.proxy.end_watches(of_clusters) == 1
-    until_watched(site, "openbaoclusters")
-    loss = site.proxy.lose_events(lambda event: event["type"] == "DELETED", of_clusters)
+    site.until("both to be known", lambda: site.backup("stays") and site.backup("goes"))
+    loss = lose_events(site, "openbaoclusters")
     site.delete(f"{CLUSTERS.format(site.namespace)}/goes")
-    assert loss.reached.wait(10)
+    site.until("its event", lambda: lost(loss, "goes"))
     assert "goes" in told_of(operator)
-    loss.remove()
-    assert site.proxy.end_watches(of_clusters) == 1
+    assert site.proxy.end_watches(loss.match) == 1
     site.until("the cluster to be forgotten", lambda: "goes" not in told_of(operator))
     assert "stays" in told_of(operator)
 
@@ -197,20 +197,20 @@ def test_a_right_that_is_missing_for_a_moment(shared_site: Site, operator: Opera
     site.until("the cluster to be known", lambda: site.backup(cluster).get("nextScheduledBackup"))
     denied = site.proxy.answer(Match(method="GET", resource=kind), 403, times=3)
     assert site.proxy.expire_watches(Match(resource=kind)) == 1
-    assert denied.reached.wait(30)
+    site.until("the denial", denied.reached.is_set)
     site.node.decide(site.namespace, cluster, pod_fates.Hangs())
     site.ask("please", cluster)
-    site.until("the run to be under way", lambda: under_way(site, cluster), seconds=60)
+    site.until("the run to be under way", lambda: under_way(site, cluster))
     site.node.decide(site.namespace, cluster, pod_fates.Succeeds())
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert operator.running
 
 
-def is_about(event: dict[str, Any], beginning: str) -> bool:
-    """Whether a watch event is about an object whose name begins so."""
-    name: str = event["object"]["metadata"].get("name", "")
-    return name.startswith(beginning)
+def lost(loss: Loss, beginning: str) -> list[dict[str, Any]]:
+    """The objects of the lost events whose names begin so."""
+    objects = [event["object"] for event in loss.lost]
+    return [each for each in objects if each["metadata"].get("name", "").startswith(beginning)]
 
 
 def told_of(operator: Operator) -> set[str]:

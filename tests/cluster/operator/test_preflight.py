@@ -22,8 +22,6 @@ from bao_backup.adapters.kubernetes.api.names import (
 
 pytestmark = pytest.mark.servers
 
-#: A watch of another kind may show something a little later than that of the clusters.
-SHOWN_BY_NOW = 1.0
 Step = Callable[[Site, str], object]
 
 
@@ -36,7 +34,7 @@ class Obstacle:
     reason: str
     #: A part of the message.
     words: str
-    #: Not in the cluster's own object.
+    #: Not in the cluster's own object: another watch shows it, perhaps later.
     of_another_kind: bool = False
 
 
@@ -123,6 +121,7 @@ FOR_REQUESTS_ONLY = {
 def managed(shared_site: Site) -> Iterator[Operator]:
     """One manager for all of these tests."""
     with shared_site.operator() as operator:
+        shared_site.until_watching()
         yield operator
 
 
@@ -134,7 +133,7 @@ def test_a_request_waits(shared_site: Site, managed: Operator, name: str) -> Non
     site.add(cluster)
     obstacle.make(site, cluster)
     if obstacle.of_another_kind:
-        time.sleep(SHOWN_BY_NOW)
+        site.until_at_rest(quiet=1)
     site.ask("please", cluster)
     assert_blocked(site, cluster, obstacle)
     obstacle.remove(site, cluster)
@@ -150,7 +149,7 @@ def test_slots_wait(shared_site: Site, managed: Operator) -> None:
     for cluster, obstacle in clusters.items():
         site.add(cluster)
         obstacle.make(site, cluster)
-    time.sleep(SHOWN_BY_NOW)
+    site.until_at_rest(quiet=1)
     slots = {cluster: site.let_a_slot_be_due(cluster) for cluster in clusters}
     for cluster, obstacle in clusters.items():
         assert_blocked(site, cluster, obstacle)
@@ -170,8 +169,7 @@ def assert_blocked(site: Site, cluster: str, obstacle: Obstacle) -> None:
     assert (backup["waiting"]["reason"], ready["status"]) == (obstacle.reason, "False")
     assert (ready["reason"], ready["message"]) == (obstacle.reason, backup["waiting"]["message"])
     assert obstacle.words in ready["message"]
-    site.until("the event", lambda: site.told("BackupBlocked", cluster))
-    assert site.told("BackupBlocked", cluster) == [f"{obstacle.reason}: {ready['message']}"]
+    assert site.until_told("BackupBlocked", cluster) == [f"{obstacle.reason}: {ready['message']}"]
     assert site.jobs(cluster) == []
     assert "attempt" not in backup
     lock = site.status(cluster).get("operationLock")
@@ -209,7 +207,7 @@ def test_a_stopped_schedule(shared_site: Site, managed: Operator, stop: Step, go
     assert "nextScheduledBackup" not in backup
     assert backup["consecutiveFailures"] == 0
     go(site, cluster)
-    site.until("a Job", lambda: site.jobs(cluster), seconds=15)
+    site.until("a Job", lambda: site.jobs(cluster))
     assert site.condition("Suspended", cluster)["status"] == "False"
     site.change({"spec": {"backup": {"suspend": True}}}, cluster)
     assert managed.running

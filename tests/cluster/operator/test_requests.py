@@ -40,6 +40,7 @@ def test_an_empty_value(shared_site: Site, operator: Operator) -> None:
     site = shared_site
     site.add("empty")
     site.ask("", "empty")
+    site.until("the cluster to be known", lambda: site.backup("empty"))
     site.until_at_rest()
     assert site.jobs("empty") == []
     assert operator.running
@@ -51,7 +52,7 @@ def test_accepted_before_it_is_cleared(shared_site: Site, operator: Operator) ->
     site.proxy.clear()
     hold = site.proxy.hold(that("tell-accepted", cluster), None)
     site.add(cluster, trigger="please")
-    assert hold.reached.wait(30)
+    site.until("the write", hold.reached.is_set)
     status = site.status(cluster)
     attempt = status["backup"]["attempt"]
     assert status["backup"]["acceptedTrigger"] == "please"
@@ -86,7 +87,7 @@ def test_the_same_value_while_it_is_cleared(shared_site: Site, operator: Operato
     site.proxy.clear()
     hold = site.proxy.hold(that("clear-annotation", cluster), None)
     site.add(cluster, trigger="please")
-    assert hold.reached.wait(30)
+    site.until("the write", hold.reached.is_set)
     site.ask("please", cluster)
     hold.remove()
     site.until_settled(cluster)
@@ -101,7 +102,7 @@ def test_another_value_while_the_first_is_cleared(shared_site: Site, operator: O
     site.proxy.clear()
     hold = site.proxy.hold(that("clear-annotation", cluster), None)
     site.add(cluster, trigger="first")
-    assert hold.reached.wait(30)
+    site.until("the write", hold.reached.is_set)
     site.ask("second", cluster)
     hold.remove()
     backup = site.until_settled(cluster, runs=2)
@@ -114,9 +115,7 @@ def test_while_suspended(shared_site: Site, operator: Operator) -> None:
     """`suspend` stops the schedule, not a person."""
     site, cluster = shared_site, "suspended"
     site.add(cluster, suspend=True, schedule="@every 1s")
-    site.until(
-        "the condition", lambda: site.condition("Suspended", cluster).get("reason") == "Suspended", seconds=10
-    )
+    site.until("the condition", lambda: site.condition("Suspended", cluster).get("reason") == "Suspended")
     site.ask("please", cluster)
     backup = site.until_settled(cluster)
     assert faults_in(site, cluster) == {}

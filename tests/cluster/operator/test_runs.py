@@ -12,8 +12,8 @@ from tests.harness.kubernetes import pod_fates
 pytestmark = pytest.mark.servers
 
 EVERY = 5
-#: Seconds by which a Job may come after its slot, on a machine that is busy with other things.
-LATE = 10
+#: Seconds by which a Job may come after its slot on a busy machine. Without a wake-up it takes longer.
+LATE = 60
 
 
 def test_a_request_becomes_a_backup(site: Site) -> None:

@@ -11,8 +11,9 @@ from tests.harness.kubernetes import pod_fates
 
 pytestmark = [pytest.mark.servers, pytest.mark.thorough]
 
-#: A pod may be without a start for two minutes, and is looked at every 15 s from then on.
-LONGEST = 2 * 60 + 15 + 30
+#: A pod may be without a start for two minutes, and is looked at every 15 s from then on. Without that, the
+#: manager would read its Job only after five minutes.
+LONGEST = 4 * 60
 
 
 def test_what_takes_minutes(site: Site) -> None:
@@ -29,14 +30,17 @@ def test_what_takes_minutes(site: Site) -> None:
         site.ask("please", stuck)
         slot = site.let_a_slot_be_due(again)
         site.until("the first failure", lambda: site.backup(again).get("consecutiveFailures"))
+        failed = site.backup(again)
+        retry_at = datetime.fromisoformat(failed["attempt"]["retryAt"])
+        assert (retry_at - datetime.fromisoformat(failed["lastFailureTime"])).total_seconds() == 60
         assert len(site.jobs(again)) == 1
         site.node.decide(site.namespace, again, pod_fates.Succeeds())
         site.until("the second try", lambda: len(site.jobs(again)) == 2, seconds=90, every=1)
         backup = site.until_settled(again, runs=2)
         first, second = sorted(site.jobs(again), key=lambda job: job["metadata"]["creationTimestamp"])
         assert second["metadata"]["name"] == f"{first['metadata']['name']}-r2"
-        began = [datetime.fromisoformat(job["metadata"]["creationTimestamp"]) for job in (first, second)]
-        assert 59 <= (began[1] - began[0]).total_seconds() < 80
+        late = datetime.fromisoformat(second["metadata"]["creationTimestamp"]) - retry_at
+        assert 0 <= late.total_seconds() < 80, "without its wake-up, it would be 90 s late, or more"
         assert (backup["successfulBackups"], backup["consecutiveFailures"]) == (1, 0)
         assert backup["lastAttemptScheduledTime"] == f"{slot:%Y-%m-%dT%H:%M:%SZ}"
         assert "operationLock" not in site.status(again)

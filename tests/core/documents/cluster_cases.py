@@ -71,6 +71,15 @@ SECOND_TARGETS: list[dict[str, object]] = [
 
 # changes, and the problems: path -> a part of what is expected
 WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
+    ({f"{T}.partSize": "10M"}, {f"{T}.partSize": '"10MiB" or "10MB"'}),
+    ({f"{T}.partSize": "5MB"}, {f"{T}.partSize": "from 5242880"}),
+    ({f"{T}.provider": "GCS", f"{T}.s3": {}}, {f"{T}.s3": "only with provider s3"}),
+    ({f"{T}.bucket": "backups\u00a0"}, {f"{T}.bucket": "a no-break space"}),
+    ({f"{B}.schedule": "\u201c@daily\u201d"}, {f"{B}.schedule": "a left double quotation mark"}),
+    (
+        {f"{T}.bucket": "same", **copied_to(provider="S3", bucket="same")},
+        {f"{B}.copy": "another bucket"},
+    ),
     # the second target: another place with the same keys, and the rules of every target
     (copied_to(bucket="elsewhere", pathPrefix="x"), {f"{B}.copy": "no other target.pathPrefix"}),
     (copied_to(bucket="backups"), {f"{B}.copy": "another bucket or folder"}),
@@ -104,7 +113,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         {f"{B}.schedule": "TZ=Asia/Tokyo 0 2 * * *", f"{B}.timeZone": "Europe/Berlin"},
         {f"{B}.timeZone": "one time zone"},
     ),
-    ({f"{B}.verify": "full"}, {f"{B}.verify": "one of Head, Full"}),
+    ({f"{B}.verify": "All"}, {f"{B}.verify": "one of Head, Full"}),
     ({f"{B}.suspend": 1}, {f"{B}.suspend": "true or false"}),
     ({f"{B}.checkOnCreate": "yes"}, {f"{B}.checkOnCreate": "true or false"}),
     # where to
@@ -179,12 +188,12 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         )
     ),
     # how long
-    ({f"{B}.retention": {"maxAge": "7d"}}, {f"{B}.retention.maxAge": "168h"}),
+    ({f"{B}.retention": {"maxAge": "1y"}}, {f"{B}.retention.maxAge": "3d"}),
     ({f"{B}.retention": {"maxAge": 168}}, {f"{B}.retention.maxAge": "text"}),
     ({f"{B}.retention": {"maxAge": "0s"}}, {f"{B}.retention.maxAge": "more than 0"}),
     ({f"{B}.retention": {"maxAge": "-1h"}}, {f"{B}.retention.maxAge": "more than 0"}),
     ({f"{B}.retention": {}, f"{B}.retentionPolicy": {}}, {f"{B}.retentionPolicy": "either"}),
-    ({f"{B}.retentionPolicy": {"maxAge": "1w"}}, {f"{B}.retentionPolicy.maxAge": "168h"}),
+    ({f"{B}.retentionPolicy": {"maxAge": "0d"}}, {f"{B}.retentionPolicy.maxAge": "more than 0"}),
     # who
     ({f"{B}.auth": {"method": "radius"}}, {f"{B}.auth.method": "approle, userpass, ldap"}),
     ({f"{B}.auth": {}}, {f"{B}.auth.method": "missing"}),
@@ -222,7 +231,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         {f"{B}.jwtAuthRole": "one login"},
     ),
     (
-        {f"{B}.jwtAuthRole": "r", f"{B}.tokenSecretRef": {"name": "t"}},
+        {f"{B}.auth": {"method": "jwt", "role": "r"}, f"{B}.tokenSecretRef": {"name": "t"}},
         {f"{B}.tokenSecretRef": "one login"},
     ),
     # the Job
@@ -236,7 +245,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{C}.addresses": "https://bao:8200"}, {f"{C}.addresses": "list"}),
     ({f"{C}.addresses": ["bao:8200"]}, {f"{C}.addresses[0]": "https://host:8200"}),
     ({f"{C}.addresses": ["https://bao:8200", "https://u:p@bao"]}, {f"{C}.addresses[1]": "credentials"}),
-    ({f"{C}.addresses": ["https://bao:8200/v1"]}, {f"{C}.addresses[0]": "nothing after them"}),
+    ({f"{C}.addresses": ["https://bao:8200/v1?a=b"]}, {f"{C}.addresses[0]": "a plain path"}),
     ({f"{C}.addresses": ["unix://run/bao"]}, {f"{C}.addresses[0]": "unix:///run/openbao.sock"}),
     ({f"{C}.addresses": ["unix:///run/"]}, {f"{C}.addresses[0]": "unix:///run/openbao.sock"}),
     ({f"{C}.addresses": ["unix:///" + "x" * 107]}, {f"{C}.addresses[0]": "at most 107 bytes"}),
@@ -261,7 +270,22 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ),
 ]  # fmt: skip
 
+#: As people write it, and the same in the plain form.
+SPELLED: list[tuple[dict[str, Any], dict[str, Any]]] = [
+    ({f"{T}.partSize": "10MB"}, {f"{T}.partSize": 10_000_000}),
+    ({f"{T}.partSize": "16MiB"}, {f"{T}.partSize": 16 * 2**20}),
+    ({f"{T}.partSize": "1.5 Gi"}, {f"{T}.partSize": 3 * 2**29}),
+    ({f"{T}.maxBytesPerSecond": "500kB"}, {f"{T}.maxBytesPerSecond": 500_000}),
+    ({f"{T}.provider": "S3", f"{T}.s3": {"sse": "aes256"}}, {f"{T}.s3": {"sse": "AES256"}}),
+    ({**AZURE, f"{T}.provider": "Azure"}, AZURE),
+    ({**FILE, f"{T}.provider": "FILE"}, FILE),
+    ({f"{B}.verify": "full"}, {f"{B}.verify": "Full"}),
+]
+
 RIGHT: list[dict[str, Any]] = [
+    *(spelled for spelled, _ in SPELLED),
+    {f"{B}.schedule": "@every 1d", f"{B}.retention": {"maxAge": "4w2d12h"}},
+    {f"{B}.jobTemplate": {"annotations": {"template": "two\n\tlines"}}},
     *(copied_to(**target) for target in SECOND_TARGETS),
     {f"{B}.schedule": "@every 5s"},
     {f"{B}.schedule": "CRON_TZ=Asia/Tokyo 0 2 * * *"},

@@ -44,7 +44,7 @@ WRONG_RESTORES: list[tuple[dict[str, Any], dict[str, str]]] = [
     # who, and how
     ({"spec.overrideOperationLock": True}, {"spec.overrideOperationLock": "only with force"}),
     (
-        {"spec.jwtAuthRole": "r", "spec.tokenSecretRef": {"name": "t"}},
+        {"spec.auth": {"method": "jwt", "role": "r"}, "spec.tokenSecretRef": {"name": "t"}},
         {"spec.tokenSecretRef": "one login"},
     ),
     (
@@ -61,6 +61,7 @@ RIGHT_RESTORES: list[dict[str, Any]] = [
     {},
     {S: {"key": KEY, "target": {"bucket": "b", "credentialsSecretRef": {"name": "minio"}}}},
     {S: {"before": "2026-11-22T02:00:00Z"}},
+    {S: {"before": "2026-11-22T02-00-00Z"}},
     {S: {"before": "2026-11-22T02:00:00.123+01:00", "key": "", "latest": False}},
     {f"{S}.target": {"provider": "file", "path": "/backups"}},
     {

@@ -100,7 +100,7 @@ def test_a_document_of_the_existing_operator_is_read_unchanged(strict: bool) -> 
         message="rolling",
         acquired_at=datetime(2026, 11, 22, 1, 0, tzinfo=UTC),
     )
-    assert cluster.ignored == ()
+    assert cluster.ignored == ("spec.upgrade.preUpgradeSnapshot", "spec.upgrade.blueGreen.preUpgradeSnapshot")
 
 
 DEFAULTS: dict[str, Any] = {
@@ -187,6 +187,9 @@ PARTS: dict[str, dict[str, Any]] = {
         "volume_mounts": (),
     },
     "spec.backup.target.s3": {
+        "region": None,
+        "use_path_style": None,
+        "role_arn": None,
         "sse": None,
         "checksum": None,
         "kms_key_id": "",
@@ -292,7 +295,7 @@ def test_several_errors_are_told_at_once() -> None:
             "spec.backup.target.partSize": 1,
             "spec.backup.target.endpoint": "https://user:hunter2@example.com",
             "spec.backup.target.bucket": DELETE,
-            "spec.backup.retention": {"maxAge": "7d"},
+            "spec.backup.retention": {"maxAge": "1y"},
             "spec.connection": {"addresses": ["https://user:hunter2@example.com"], "caFile": "ca.crt"},
         }
     )

@@ -86,4 +86,6 @@ def test_no_value_in_any_field_surprises_the_reader(changes: dict[str, object], 
     if problems_of(changed, strict=strict):
         return
     cluster = parse_cluster(changed, strict=strict)
-    assert parse_cluster(msgspec.to_builtins(cluster), strict=True) == cluster
+    again = parse_cluster(msgspec.to_builtins(cluster), strict=True)
+    # Unknown fields are reported, and not written.
+    assert msgspec.structs.replace(again, ignored=cluster.ignored) == cluster

@@ -150,6 +150,21 @@ def test_what_is_deleted_before_its_run_never_begins(status: object, cluster: st
     assert cluster_under_restore(document) == cluster
 
 
+@pytest.mark.parametrize(
+    ("phase", "disposition", "cluster"),
+    [
+        ("Unknown", "Resume", ""),
+        ("Unknown", "Abandon", ""),
+        ("Unknown", "", "prod"),
+        ("Running", "Resume", "prod"),
+    ],
+)
+def test_a_restore_that_an_administrator_released_blocks_nothing(phase, disposition, cluster) -> None:
+    """The OpenBao operator leaves it in the phase Unknown."""
+    status = {"phase": phase, "administratorDisposition": disposition}
+    assert cluster_under_restore(restore_document({"status": status})) == cluster
+
+
 def test_a_wrong_document_may_be_under_way_all_the_same() -> None:
     """Another manager, of a newer version, may be running it."""
     document = restore_document({"spec.clusterTemplate": {}, "status": {"phase": "Running"}})
@@ -198,4 +213,6 @@ def test_no_value_in_any_field_surprises_the_reader(path: str, value: object) ->
     assert isinstance(cluster_under_restore(changed), str)
     if not problems_of_restore(changed):
         restore = parse_restore(changed, strict=True)
-        assert parse_restore(msgspec.to_builtins(restore), strict=True) == restore
+        again = parse_restore(msgspec.to_builtins(restore), strict=True)
+        # Unknown fields are reported, and not written.
+        assert msgspec.structs.replace(again, ignored=restore.ignored) == restore

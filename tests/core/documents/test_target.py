@@ -96,3 +96,17 @@ def test_plain_http_to_others_is_refused_with_the_remedy(field: str, changes: di
     assert "allowInsecure: true" in problem
     allowed = f"{field.rpartition('.')[0]}.allowInsecure"
     assert not problems_of(document(changes | {allowed: True}))
+
+
+@pytest.mark.parametrize("field", [f"{T}.credentialsSecretRef", "spec.backup.tokenSecretRef"])
+def test_a_secret_may_repeat_the_documents_namespace(field: str) -> None:
+    """Samples of the OpenBao operator do. Another namespace would silently mean the wrong Secret."""
+
+    def naming(namespace: object) -> dict[str, Any]:
+        secret = {"name": "keys", "namespace": namespace}
+        return document({"metadata.namespace": "own", field: secret})
+
+    without = document({"metadata.namespace": "own", field: {"name": "keys"}})
+    assert parse_cluster(naming("own"), strict=True) == parse_cluster(without, strict=True)
+    for other in ("default", ["own"]):
+        assert problems_of(naming(other))[f"{field}.namespace"].startswith("expected the document's own")

@@ -57,6 +57,8 @@ class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     api_audiences: tuple[str, ...] = ()
     #: Hosts inside the cluster, and IP addresses, that runs may call.
     endpoints: tuple[Pattern, ...] = ()
+    #: Hosts that a `target` may ask over plain HTTP without `allowInsecure`, which other CRDs drop.
+    plain_http: tuple[Pattern, ...] = ()
     #: Secrets that no document may name, beside `KEYS_OF_CLUSTERS`.
     refused_secrets: tuple[Pattern, ...] = ()
     #: Whether `spec.network.egressRules` opens the NetworkPolicy of runs.

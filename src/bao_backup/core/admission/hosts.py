@@ -7,7 +7,11 @@ prevent that.
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import lru_cache
 from ipaddress import ip_address
+from typing import Any
 from urllib.parse import urlsplit
 
 from bao_backup.core.admission.allowlist import Allowlist, matches
@@ -47,6 +51,19 @@ def allows_server(url: str, allowlist: Allowlist, namespace: str) -> bool:
     return place == 0 or parts[place - 1] == namespace
 
 
+def with_plain_http(spec: Any, part: str, hosts: Sequence[str]) -> Any:
+    """A decoded `spec`, with `allowInsecure` in the target of this part if its host is one of these.
+
+    The spec may be invalid. A target that has the field keeps its own value.
+    """
+    with suppress(LookupError, TypeError, AttributeError, ValueError):  # the document's reader reports it
+        target = spec[part]["target"]
+        if matches(_host(target["endpoint"]), hosts):
+            return spec | {part: spec[part] | {"target": {"allowInsecure": True} | target}}
+    return spec
+
+
+@lru_cache(maxsize=128)
 def _host(url: str) -> str:
     return (urlsplit(url.strip()).hostname or "").removesuffix(".")
 

@@ -127,6 +127,8 @@ class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
     login_source: str = "spec.backup.auth"
     #: Whether to accept any certificate. No document can say that.
     skip_verify: bool = False
+    #: Whether a shell or options name the server. Only then do HTTPS_PROXY and HTTP_PROXY apply to it.
+    from_shell: bool = False
     #: For each of: to connect, to shake hands, to answer a small call.
     connect_seconds: float = 5.0
     #: How long a snapshot may give no byte.
@@ -145,16 +147,15 @@ JwtAuthRole = Annotated[
     str, Meta(max_length=512, description="Short for auth with method jwt and this role.")
 ]
 TokenSecretRef = Annotated[
-    SecretName | None, Meta(description="Short for auth with method token and this Secret (key token).")
+    SecretName | None,
+    Meta(
+        description="Short for auth with method token and this Secret (key token). jwtAuthRole wins over it."
+    ),
 ]
 
 
-#: A document may have either `auth` or one of its short forms.
+#: A document may have either `auth` or its short forms.
 ONE_LOGIN = (
     only_if("jwtAuthRole", ~Given("auth"), "expected one login, and there is auth beside it"),
-    only_if(
-        "tokenSecretRef.name",
-        ~Given("auth") & ~Given("jwtAuthRole"),
-        "expected one login, and there is auth or jwtAuthRole beside it",
-    ),
+    only_if("tokenSecretRef.name", ~Given("auth"), "expected one login, and there is auth beside it"),
 )

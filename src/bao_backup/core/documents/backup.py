@@ -19,7 +19,7 @@ from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.schema.checks import TextRule, check_age, check_object_name, check_schedule
-from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import (
     Condition,
     Contains,
@@ -34,7 +34,7 @@ from bao_backup.core.documents.signing import SigningSpec, TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.upkeep import CopySpec, PruneSpec, RestoreTestSpec, ScrubSpec
 from bao_backup.core.schedule import cron
-from bao_backup.core.schedule.duration import parse_go_duration
+from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.providers import Provider
 
@@ -59,10 +59,11 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
     """How long one class of backups is kept. Without a rule, backups are kept for ever."""
 
     max_count: Annotated[
-        _Count, Meta(description="Keep at most this number of the newest backups; 0: no limit.")
+        _Count,
+        Meta(description="Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for a day."),
     ] = 0
     max_age: Annotated[
-        str, checked(check_age, "Drop backups older than this Go duration, e.g. 168h; empty: no limit.")
+        str, checked(check_age, "Drop backups older than this duration, e.g. 30d; empty: no limit.")
     ] = ""
     keep_hourly: Annotated[_Count, _newest_of_each("hours")] = 0
     keep_daily: Annotated[_Count, _newest_of_each("days")] = 0
@@ -76,7 +77,7 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
     def policy_fields(self) -> dict[str, Any]:
         """The fields of `ClassPolicy`."""
         fields = {name: getattr(self, name) for name in ClassRetention.__struct_fields__}
-        return fields | {"max_age": parse_go_duration(self.max_age) if self.max_age else None}
+        return fields | {"max_age": parse_duration(self.max_age) if self.max_age else None}
 
 
 class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
@@ -99,6 +100,14 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
         return RetentionPolicy(pre_upgrade=named, **fields)
 
 
+class Objectives(DocumentPart, frozen=True, kw_only=True):
+    """How old the last success may become before it is a finding. An empty field follows the schedule."""
+
+    max_age: Annotated[str, checked(check_age, "Of the last good backup, e.g. 26h.")] = ""
+    max_verify_age: Annotated[str, checked(check_age, "Of the last scrub that passed, e.g. 8d.")] = ""
+    max_drill_age: Annotated[str, checked(check_age, "Of the last drill that passed, e.g. 35d.")] = ""
+
+
 class JobTemplate(DocumentPart, frozen=True, kw_only=True):
     """Additions to the Jobs and pods of runs. Only on Kubernetes."""
 
@@ -113,7 +122,7 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
     labels: Annotated[dict[str, str], Meta(max_length=64, description="Further labels.")] = msgspec.field(
         default_factory=dict
     )
-    annotations: Annotated[dict[str, str], Meta(max_length=64, description="Further annotations.")] = (
+    annotations: Annotated[dict[str, AnyText], Meta(max_length=64, description="Further annotations.")] = (
         msgspec.field(default_factory=dict)
     )
     service_account_name: Annotated[
@@ -221,11 +230,20 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         PruneSpec | None,
         Meta(description="Apply the retention by runs of their own, with other credentials of the store."),
     ] = None
-    copy: Annotated[CopySpec | None, Meta(description="Copy good backups into a second target.")] = None
+    copy: Annotated[CopySpec | None, Meta(description="Copy good backups into a secondary target.")] = None
     scrub: Annotated[ScrubSpec | None, Meta(description="Read stored backups again, and verify them.")] = None
     restore_test: Annotated[
         RestoreTestSpec | None, Meta(description="Restore backups into an isolated server, as a drill.")
     ] = None
+    objectives: Annotated[
+        Objectives | None, Meta(description="When backups, scrubs and drills are overdue.")
+    ] = None
+    notify: Annotated[
+        tuple[Annotated[str, Meta(min_length=1, max_length=63)], ...],
+        Meta(
+            max_length=16, description="Names of the manager's receivers to notify; empty: its default ones."
+        ),
+    ] = ()
     inventory_drop_percent: Annotated[
         int,
         Meta(

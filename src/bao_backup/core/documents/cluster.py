@@ -18,10 +18,13 @@ from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.core.documents.ignored import ignored_in_cluster
 from bao_backup.core.documents.schema.checks import check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
-from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
 from bao_backup.core.documents.status import OperationLock
+from bao_backup.core.documents.warnings import find_near_misses, find_short_ages
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.schedule.cron import Schedule
@@ -29,7 +32,8 @@ from bao_backup.core.server.auth_methods import AuthMethod, Proof
 
 __all__ = ["OpenBaoCluster", "Problem", "parse_cluster"]
 
-API_VERSION = "openbao.org/v1alpha1"
+#: That of our own CRDs, and of the documents that commands write.
+API_VERSION = API_VERSIONS[0]
 CLUSTER_KIND = "OpenBaoCluster"
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_BACKUP_ROLE = "openbao-operator-backup"
@@ -42,7 +46,7 @@ class Metadata(DocumentPart, frozen=True, kw_only=True):
     namespace: Annotated[str, checked(check_object_name, "Its namespace.")] = "default"
     uid: str = ""
     generation: int = 0
-    annotations: dict[str, str] = msgspec.field(default_factory=dict)
+    annotations: dict[str, AnyText] = msgspec.field(default_factory=dict)
     creation_timestamp: datetime | None = None
 
 
@@ -102,6 +106,8 @@ class ClusterSpec(DocumentPart, frozen=True, kw_only=True):
     upgrade: Upgrade = Upgrade()
     #: "Retain", "DeletePVCs" or "DeleteAll"; empty when it is not said
     deletion_policy: str = ""
+    #: The nonce of `status.breakGlass`, once an administrator has followed its steps.
+    break_glass_ack: str = ""
 
 
 class ClusterStatus(DocumentPart, frozen=True, kw_only=True):
@@ -113,7 +119,16 @@ class ClusterStatus(DocumentPart, frozen=True, kw_only=True):
     upgrade: Any = None
     #: Not None while a restore is in progress.
     restore: Any = None
+    #: The phase of a blue-green upgrade, and the revision in the names of the active pods.
+    blue_green: Any = None
+    #: Active while the operator waits for an administrator.
+    break_glass: Any = None
     operation_lock: OperationLock | None = None
+
+    def blue_green_text(self, name: str) -> str:
+        """A field of `blueGreen`. Empty if it is missing, or no text."""
+        value = self.blue_green.get(name) if isinstance(self.blue_green, Mapping) else None
+        return value.strip() if isinstance(value, str) else ""
 
 
 class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
@@ -124,11 +139,15 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
     metadata: Metadata
     spec: ClusterSpec = ClusterSpec()
     status: ClusterStatus = ClusterStatus()
+    #: What is valid, but probably a mistake. No field of the document: `parse_cluster` finds it.
+    warnings: tuple[Problem, ...] = ()
+    #: The paths of fields that are accepted, but have no effect. `parse_cluster` finds them, too.
+    ignored: tuple[str, ...] = ()
 
     def faults(self) -> Iterable[tuple[str, str]]:
         """Check `apiVersion` and `kind`."""
-        if self.api_version != API_VERSION:
-            yield "apiVersion", f"expected {API_VERSION}"
+        if self.api_version not in API_VERSIONS:
+            yield "apiVersion", f"expected {' or '.join(API_VERSIONS)}"
         if self.kind != CLUSTER_KIND:
             yield "kind", f"expected {CLUSTER_KIND}"
 
@@ -155,7 +174,7 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
         if backup is None:
             return None
         auth = backup.auth
-        if auth is None and backup.token_secret_ref is not None and backup.token_secret:
+        if auth is None and backup.token_secret and not backup.jwt_auth_role:
             auth = Auth(method=AuthMethod.TOKEN, secret_ref=backup.token_secret_ref)
         role = backup.jwt_auth_role or (OIDC_BACKUP_ROLE if oidc.enabled else "")
         if auth is None and role:
@@ -163,12 +182,6 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
         if auth is not None and auth.method.facts.proof is Proof.POD_TOKEN and not auth.audience:
             return replace(auth, audience=oidc.audience)
         return auth
-
-    @property
-    def ignored(self) -> tuple[str, ...]:
-        """The paths of fields that are accepted, but have no effect."""
-        backup = self.spec.backup
-        return ("spec.backup.restoreTest",) if backup and backup.restore_test and not backup.drills else ()
 
 
 def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoCluster:
@@ -184,7 +197,14 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
     """
     strict_below = ("spec.backup", "spec.connection") if strict else ()
     cluster = read_document(OpenBaoCluster, document, strict_below)
-    return with_status(cluster, document.get("status"))
+    warnings = tuple(find_near_misses(OpenBaoCluster, document))
+    if cluster.spec.backup is not None:
+        warnings += tuple(find_short_ages(cluster.spec.backup))
+    mistakes = {warning.path for warning in warnings}
+    ignored = tuple(
+        path for path in ignored_in_cluster(document, cluster.spec.backup) if path not in mistakes
+    )
+    return with_status(replace(cluster, warnings=warnings, ignored=ignored), document.get("status"))
 
 
 def with_status(cluster: OpenBaoCluster, status: object) -> OpenBaoCluster:
@@ -196,10 +216,14 @@ def _read_status(status: object) -> ClusterStatus:
     if not isinstance(status, Mapping):
         return ClusterStatus()
     phase, lock = status.get("phase"), status.get("operationLock")
+    restore = status.get("restore")
+    finished = isinstance(restore, Mapping) and restore.get("restartCompletedAt")  # it stays, as history
     return ClusterStatus(
         phase=phase if isinstance(phase, str) else "",
         upgrade=status.get("upgrade"),
-        restore=status.get("restore"),
+        restore=None if finished else restore,
+        blue_green=status.get("blueGreen"),
+        break_glass=status.get("breakGlass"),
         operation_lock=None if lock is None else read_lock(lock),
     )
 

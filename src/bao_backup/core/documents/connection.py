@@ -17,12 +17,18 @@ from bao_backup.core.documents.schema.checks import (
 from bao_backup.core.documents.schema.part import DocumentPart, checked
 from bao_backup.core.documents.schema.rules import ExactlyOne, Given, Rule, only_if
 from bao_backup.core.plain_http import EXPECTED_HTTPS, is_exposed
-from bao_backup.core.server.connection import Endpoint, parse_address, usable_endpoints, warnings_about
+from bao_backup.core.server.connection import (
+    PATH_PREFIX,
+    Endpoint,
+    parse_address,
+    usable_endpoints,
+    warnings_about,
+)
 
 _SCHEME = r"[hH][tT][tT][pP][sS]?"
 check_address = TextRule(
-    expected='expected a URL like "https://host:8200", without user name or path, or "unix:///run/openbao.sock"',
-    pattern=rf" *{_SCHEME}://[^/?#@]+/?\??#?|unix:///.*[^/]",
+    expected='expected a URL like "https://host:8200", without user name or query, or "unix:///run/openbao.sock"',
+    pattern=rf" *{_SCHEME}://[^/?#@]+{PATH_PREFIX}\??#?|unix:///.*[^/]",
     check=parse_address,
     repeated=False,
 )
@@ -72,7 +78,8 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
         ],
         Meta(
             max_length=100,
-            description="URLs of the servers; a name stands for all the addresses that it has. "
+            description="URLs of the servers or of a load balancer, with a path if a proxy needs one; "
+            "a name stands for all the addresses that it has. "
             "Without Kubernetes also unix:///PATH, for a server that listens on a Unix socket.",
         ),
     ] = ()

@@ -64,6 +64,15 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
         only_if("stsEndpoint", Matches("stsEndpoint", "^https://"), "expected a URL with https"),
     )
 
+    region: Annotated[
+        Annotated[str, Meta(max_length=64)] | None,
+        Meta(description="Wins over the target's region; empty: the default region."),
+    ] = None
+    use_path_style: Annotated[bool | None, Meta(description="Wins over the target's usePathStyle.")] = None
+    role_arn: Annotated[
+        Annotated[str, Meta(max_length=2048)] | None,
+        Meta(description="Wins over the target's roleArn; empty: no role."),
+    ] = None
     sse: Annotated[Encryption | None, Meta(description="Server-side encryption of the objects.")] = None
     kms_key_id: Annotated[
         str, Meta(max_length=2048, description="The KMS key; only with sse aws:kms or aws:kms:dsse.")

@@ -19,7 +19,9 @@ from msgspec.structs import replace
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.backup import JobTemplate
-from bao_backup.core.documents.cluster import API_VERSION, Metadata
+from bao_backup.core.documents.cluster import Metadata
+from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.core.documents.ignored import ignored_in_restore
 from bao_backup.core.documents.schema.checks import TextRule, check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
 from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, checked
@@ -31,6 +33,7 @@ from bao_backup.core.values import Moment, Value
 
 RESTORE_KIND = "OpenBaoRestore"
 _LARGEST_OBJECT = 5 * 1024**4
+_Ignored = Annotated[Any, Meta(description="Of a later version: accepted, and ignored.")]
 
 
 check_key = TextRule(
@@ -72,6 +75,7 @@ class RestoreSourceSpec(DocumentPart, frozen=True, kw_only=True):
         Annotated[int, Meta(ge=1, le=_LARGEST_OBJECT)] | None,
         Meta(description="The object must have this size in bytes."),
     ] = None
+    max_snapshot_size_bytes: _Ignored = None
 
 
 class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
@@ -117,10 +121,9 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     cluster_template: Annotated[
         Any, Meta(description="Of a later version: a restore into a cluster of its own is not done here.")
     ] = None
-    target_lifecycle: Annotated[Any, Meta(description="Of a later version: accepted, and ignored.")] = None
-    cleanup_after_seconds: Annotated[Any, Meta(description="Of a later version: accepted, and ignored.")] = (
-        None
-    )
+    target_lifecycle: _Ignored = None
+    cleanup_after_seconds: _Ignored = None
+    service_account_name: _Ignored = None
 
     @property
     def token_secret(self) -> str:
@@ -189,11 +192,13 @@ class OpenBaoRestore(DocumentPart, frozen=True, kw_only=True):
     metadata: Metadata
     spec: RestoreSpec
     status: RestoreStatus = RestoreStatus()
+    #: The paths of fields that are accepted, but have no effect. `parse_restore` finds them.
+    ignored: tuple[str, ...] = ()
 
     def faults(self) -> Iterable[tuple[str, str]]:
         """Check `apiVersion` and `kind`."""
-        if self.api_version != API_VERSION:
-            yield "apiVersion", f"expected {API_VERSION}"
+        if self.api_version not in API_VERSIONS:
+            yield "apiVersion", f"expected {' or '.join(API_VERSIONS)}"
         if self.kind != RESTORE_KIND:
             yield "kind", f"expected {RESTORE_KIND}"
 
@@ -201,15 +206,6 @@ class OpenBaoRestore(DocumentPart, frozen=True, kw_only=True):
     def unfinished(self) -> bool:
         """Whether the restore may still write to the cluster: it is neither completed nor failed."""
         return self.status.phase not in FINAL_PHASES
-
-    @property
-    def ignored(self) -> tuple[str, ...]:
-        """The paths of fields of later versions. They are accepted, but have no effect."""
-        fields = {
-            "spec.targetLifecycle": self.spec.target_lifecycle,
-            "spec.cleanupAfterSeconds": self.spec.cleanup_after_seconds,
-        }
-        return tuple(path for path, value in fields.items() if value is not None)
 
 
 def parse_restore(document: Mapping[str, object], *, strict: bool) -> OpenBaoRestore:
@@ -223,7 +219,8 @@ def parse_restore(document: Mapping[str, object], *, strict: bool) -> OpenBaoRes
         DocumentError: the document has problems. The error lists all of them.
     """
     restore = read_document(OpenBaoRestore, document, ("spec",) if strict else ())
-    return replace(restore, status=read_restore_status(document.get("status")))
+    status = read_restore_status(document.get("status"))
+    return replace(restore, status=status, ignored=ignored_in_restore(document, RestoreSpec))
 
 
 def cluster_under_restore(document: Mapping[str, object]) -> str:
@@ -234,8 +231,12 @@ def cluster_under_restore(document: Mapping[str, object]) -> str:
     spec, metadata = document.get("spec"), document.get("metadata")
     cluster = spec.get("cluster") if isinstance(spec, Mapping) else None
     leaving = isinstance(metadata, Mapping) and bool(metadata.get("deletionTimestamp"))
-    phase = read_restore_status(document.get("status")).phase
-    over = phase in FINAL_PHASES or never_begins(phase, leaving=leaving)
+    status = document.get("status")
+    phase = read_restore_status(status).phase
+    # The OpenBao operator's restores stay Unknown for good, also once an administrator has released them.
+    disposition = status.get("administratorDisposition") if isinstance(status, Mapping) else None
+    released = phase is RestorePhase.UNKNOWN and disposition in ("Resume", "Abandon")
+    over = phase in FINAL_PHASES or released or never_begins(phase, leaving=leaving)
     return cluster if isinstance(cluster, str) and not over else ""
 
 

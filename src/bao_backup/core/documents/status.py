@@ -5,9 +5,11 @@ Field names are the existing operator's where it has them; ours are optional add
 
 from __future__ import annotations
 
+from msgspec import field
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.schedule.expiry import Expiry
 from bao_backup.core.values import Moment, Value
 
 LOCK_HOLDER = "openbaocluster/backup"
@@ -48,6 +50,16 @@ class SuccessfulBackup(Value, frozen=True, kw_only=True):
     trigger: Trigger
     #: The folder that the target was; empty for a bucket.
     folder: str = ""
+
+
+class LatestSnapshot(Value, frozen=True, kw_only=True):
+    """The last backup, as the OpenBao operator needs it for its restore tests."""
+
+    #: "sha256:<hex>"
+    digest: str
+    cluster_id: str = field(name="clusterID")
+    version: str
+    size: int
 
 
 class StartRun(Value, frozen=True, kw_only=True):
@@ -171,9 +183,10 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     last_failure_message: str = ""
     last_failure_time: Moment | None = None
     last_successful_backup: SuccessfulBackup | None = None
+    latest_snapshot: LatestSnapshot | None = None
     #: The value of the last accepted request for a manual run.
     last_handled_manual_trigger: str = ""
-    #: An accepted request whose annotation (or database entry) must still be cleared.
+    #: An accepted request whose annotation (or database entry) is still there.
     accepted_trigger: str = ""
     attempt: Attempt | None = None
     #: The failed attempt of a slot, whose retry waits for the end of the present manual run.
@@ -186,6 +199,14 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     restore_test: UpkeepStatus | None = None
     prune: UpkeepStatus | None = None
     copy: UpkeepStatus | None = None
+    #: When a manager first saw `spec.backup`. Work that never succeeded is expected from then on.
+    first_seen: Moment | None = None
+    #: When the credentials end that the last good run used.
+    expiries: tuple[Expiry, ...] = ()
+    #: How the last slots ended, in the form of `core.documents.history`.
+    history: str = ""
+    #: The recovery time of the last drill that passed, e.g. "15.2s".
+    last_recovery_duration: str = ""
     conditions: tuple[Condition, ...] = ()
     observed_generation: int = 0
 

@@ -1,6 +1,6 @@
 """`spec.backup.target`: the location of backups.
 
-Names, defaults and bounds are the existing operator's; `path`, `s3`, `workloadIdentity` and the
+Names, defaults and bounds are the existing operator's; `path`, most of `s3`, and the
 provider `file` are additions. Keys and passwords are in the Secret that is named, never here.
 """
 
@@ -32,11 +32,12 @@ from bao_backup.core.documents.schema.checks import (
     check_object_name,
     check_proxy,
 )
-from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, checked
+from bao_backup.core.documents.schema.part import SIZE, STORED_DEFAULT, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import Given, OneOf, Rule, only_if
-from bao_backup.core.plain_http import EXPECTED_HTTPS, is_exposed
+from bao_backup.core.plain_http import EXPECTED_HTTPS_TARGET, is_exposed
 from bao_backup.core.storage.options import LEAST_BANDWIDTH, LockMode
 from bao_backup.core.storage.providers import Provider
+from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 
 MIB = 1024 * 1024
 #: The warning of runs and managers about `insecureSkipVerify`.
@@ -61,6 +62,8 @@ check_path_prefix = TextRule(
 
 class SecretName(DocumentPart, frozen=True, kw_only=True):
     """The name of a Secret in the document's namespace."""
+
+    is_local: ClassVar[bool] = True
 
     name: Annotated[str, STORED_DEFAULT, checked(check_object_name, "Name of the Secret; empty: none.")] = ""
 
@@ -140,6 +143,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     part_size: Annotated[
         int,
         STORED_DEFAULT,
+        SIZE,
         Meta(ge=5 * MIB, le=5 * 1024 * MIB, description="Bytes of each part of an upload."),
     ] = 10 * MIB
     concurrency: Annotated[
@@ -147,7 +151,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     ] = 3
     region: Annotated[
         str, STORED_DEFAULT, Meta(max_length=64, description="S3 only: region of the bucket.")
-    ] = "us-east-1"
+    ] = DEFAULT_REGION
     role_arn: Annotated[
         str, Meta(max_length=2048, description="S3 only: role to assume by web identity.")
     ] = ""
@@ -176,7 +180,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         checked(check_proxy, "URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run."),
     ] = ""
     max_bytes_per_second: Annotated[
-        Annotated[int, Meta(ge=LEAST_BANDWIDTH, le=1024 * 1024 * MIB)] | None,
+        Annotated[int, SIZE, Meta(ge=LEAST_BANDWIDTH, le=1024 * 1024 * MIB)] | None,
         Meta(description="Average bandwidth limit of an upload. Default: no limit."),
     ] = None
     connect_timeout_seconds: Annotated[
@@ -189,6 +193,8 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     retry_timeout_seconds: Annotated[
         int, Meta(ge=1, le=3600, description="How long a failed request may be repeated.")
     ] = 60
+    #: Seconds before the first retry.
+    first_retry_pause: ClassVar[float] = 0.1
     insecure_skip_verify: Annotated[bool, Meta(description="Do not verify the store's certificate.")] = False
     allow_insecure: Annotated[
         bool, Meta(description="Accept an endpoint with http that is not on the machine itself.")
@@ -207,7 +213,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         """
         yield from super().faults()
         if self.endpoint and is_exposed(self.endpoint) and not self.allow_insecure:
-            yield "endpoint", EXPECTED_HTTPS
+            yield "endpoint", EXPECTED_HTTPS_TARGET
         last = urlsplit(self.endpoint).path.strip("/").rpartition("/")[2]
         if last and last in {self.bucket, self.azure.container if self.azure else ""}:
             yield "endpoint", f"expected the service's URL without the bucket at its end (/{last})"
@@ -247,11 +253,17 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     def canonical(self) -> Self:
         """The target with the options that `s3` and `azure` repeat under other names."""
         s3, azure = self.s3, self.azure
+        inner = s3 or S3Options()
+        rest = replace(inner, storage_class="", tags={}, region=None, use_path_style=None, role_arn=None)
         return replace(
             self,
+            # Below s3 an empty value wins, too: the API server fills in the outer ones.
+            region=self.region if inner.region is None else inner.region or DEFAULT_REGION,
+            use_path_style=self.use_path_style if inner.use_path_style is None else inner.use_path_style,
+            role_arn=self.role_arn if inner.role_arn is None else inner.role_arn,
             bucket=(azure.container if azure else "") or self.bucket,
-            storage_class=self.storage_class or (s3.storage_class if s3 else ""),
-            tags=self.tags or (s3.tags if s3 else {}),
-            s3=replace(s3, storage_class="", tags={}) if s3 else None,
+            storage_class=self.storage_class or inner.storage_class,
+            tags=self.tags or inner.tags,
+            s3=rest if s3 else None,
             azure=replace(azure, container="") if azure else None,
         )

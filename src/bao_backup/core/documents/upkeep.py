@@ -14,7 +14,7 @@ from msgspec import Meta
 
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS
 from bao_backup.core.documents.schema.checks import check_age, check_schedule
-from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.part import SIZE, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import Given, Rule
 from bao_backup.core.documents.target import SecretName, Target
 
@@ -51,7 +51,7 @@ class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
         int, Meta(ge=1, le=3650, description="Read each backup at least once in this number of days.")
     ] = DEFAULT_EVERY_DAYS
     max_bytes_per_run: Annotated[
-        int, Meta(ge=0, le=_MOST_BYTES, description="Read at most this number of bytes; 0: no limit.")
+        int, SIZE, Meta(ge=0, le=_MOST_BYTES, description="Read at most this number of bytes; 0: no limit.")
     ] = 0
 
     @property
@@ -87,14 +87,14 @@ class CopySpec(_BySchedule, frozen=True, kw_only=True):
         checked(check_schedule, "When to copy what is missing there, in the form of the backups' schedule."),
     ]
     target: Annotated[
-        Target, Meta(description="The second place. Copies keep their keys, and so the path prefix.")
+        Target, Meta(description="The secondary target. Copies keep their keys, and so the path prefix.")
     ]
     max_age: Annotated[
         str,
         checked(
             check_age,
-            "Copy only backups that are not older than this Go duration, e.g. 48h; empty: all. Set it if the "
-            "second place deletes backups by its own policy: otherwise they are copied again.",
+            "Copy only backups that are not older than this duration, e.g. 2d; empty: all. Set it if the "
+            "secondary target deletes backups by its own policy: otherwise they are copied again.",
         ),
     ] = ""
 
@@ -120,7 +120,7 @@ class Canary(DocumentPart, frozen=True, kw_only=True):
     ]
     #: As `core.drill.canary.secret_digest` makes it; empty where any value will do.
     sha256: Annotated[
-        str, Meta(pattern="^([0-9a-f]{64})?$", description="Digest of its fields; see docs/drills.md.")
+        str, Meta(pattern="^([0-9a-f]{64})?$", description="Digest of its fields; see docs/how-to/drills.md.")
     ] = ""
 
 
@@ -142,7 +142,8 @@ class DrillServer(DocumentPart, frozen=True, kw_only=True):
         Meta(
             min_length=1,
             max_length=1024,
-            description="On Kubernetes: the nodes' seccomp profile that allows namespaces (docs/drills.md).",
+            description="On Kubernetes: the nodes' seccomp profile that allows namespaces"
+            " (docs/how-to/drills.md).",
         ),
     ] = DRILL_PROFILE
     resources: Annotated[
@@ -154,7 +155,7 @@ class DrillUnseal(DocumentPart, frozen=True, kw_only=True):
     """The keys of the backups' seal."""
 
     secret_ref: Annotated[
-        SecretName, Meta(description="Secret with the keys, by the names of docs/drills.md.")
+        SecretName, Meta(description="Secret with the keys, by the names of docs/how-to/drills.md.")
     ]
 
 

@@ -93,7 +93,7 @@ def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | No
     """
     spec, oidc = restore.spec, cluster.spec.self_init.oidc
     auth = spec.auth
-    if auth is None and spec.token_secret_ref is not None and spec.token_secret:
+    if auth is None and spec.token_secret and not spec.jwt_auth_role:
         auth = Auth(method=AuthMethod.TOKEN, secret_ref=spec.token_secret_ref)
     role = (
         spec.jwt_auth_role

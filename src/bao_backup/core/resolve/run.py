@@ -5,6 +5,8 @@ The settings have the document's own parts, in which files take the place of Sec
 
 from __future__ import annotations
 
+import re
+
 from msgspec.structs import asdict, replace
 
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -173,13 +175,15 @@ def server_access(
 def server_addresses(document: OpenBaoCluster) -> tuple[str, ...]:
     """The URLs of the servers, from `spec.connection`, or else of the pods of a managed cluster.
 
-    The StatefulSet and its headless Service have the cluster's name.
+    The headless Service has the cluster's name. So has the StatefulSet, until a blue-green promotion.
     """
     name, namespace = document.metadata.name, document.metadata.namespace
     if document.spec.connection is not None:
         return addresses_of(document.spec.connection, namespace)
+    revision = document.status.blue_green_text("blueRevision")
+    pods = f"{name}-{revision}" if re.fullmatch("[a-z0-9-]{1,63}", revision) else name
     return tuple(
-        f"https://{name}-{index}.{name}.{namespace}.svc:{OPENBAO_PORT}"
+        f"https://{pods}-{index}.{name}.{namespace}.svc:{OPENBAO_PORT}"
         for index in range(document.spec.replicas)
     )
 

@@ -92,6 +92,8 @@ class ApiInMemory:
 
     def _answer(self, request: ApiRequest) -> Answer:
         place = Place(request.place.group, request.resource, "", request.namespace, request.name)
+        if not request.resource:  # discovery: every group has both kinds
+            return 200, {"resources": [{"name": "openbaoclusters"}, {"name": "openbaorestores"}]}
         if request.method == "POST":
             return self._create(place, request.json())
         if not request.name:

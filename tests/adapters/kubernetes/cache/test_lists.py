@@ -186,4 +186,5 @@ def test_a_list_of_many_pages() -> None:
 
     with_api(server, work)
     assert len(told.clusters()) == 1201
-    assert len(server.asked()) == 3 + 1 + 1
+    # Three pages; Jobs, Leases and restores; and both kinds of the other group.
+    assert len(server.asked()) == 3 + 3 + 2

@@ -107,6 +107,8 @@ def test_a_field_of_the_existing_operator_has_its_type_default_and_bounds(
     if found is None:
         assert "default" not in theirs
         return
+    if found.get("x-kubernetes-int-or-string"):  # a size: whole numbers of 64 bits, and texts with a unit
+        found = {**found, **found["anyOf"][0], "format": "int64"}
     if not found.get(KEPT) or "type" in found:  # else anything at all
         assert found["type"] == theirs["type"]
     assert found.get("default") == theirs.get("default")
@@ -267,7 +269,12 @@ def kinds_within(kind: inspect.Type) -> Iterator[inspect.Type]:
         yield from kinds_within(inner)
 
 
-TEXT_RULES = {rule: name for struct in (OpenBaoCluster, RestoreSpec) for name, rule in text_rules(struct)}
+#: Each rule, with the name of the first field that has it.
+TEXT_RULES = {
+    rule: name
+    for struct in (RestoreSpec, OpenBaoCluster)
+    for name, rule in reversed(list(text_rules(struct)))
+}
 
 
 #: Fields whose rule has a parser beside its patterns.

@@ -32,8 +32,9 @@ def test_the_schema_is_one() -> None:
 
 @pytest.mark.parametrize("document", examples(), ids=lambda document: document["metadata"]["name"])
 def test_the_examples_are_valid(document: dict[str, Any]) -> None:
-    """The examples have no errors in an editor."""
+    """The examples have no errors in an editor, in either group."""
     assert best_match(VALIDATOR.iter_errors(document)) is None
+    assert VALIDATOR.is_valid(document | {"apiVersion": "kubebao.org/v1alpha1"})
 
 
 @pytest.mark.parametrize(
@@ -43,6 +44,7 @@ def test_the_examples_are_valid(document: dict[str, Any]) -> None:
         (("spec", "backup", "target", "provider"), "floppy"),
         (("spec", "backup", "retention", "maxCount"), -1),
         (("kind",), "Cluster"),
+        (("apiVersion",), "example.org/v1alpha1"),
     ],
 )
 def test_mistakes_are_marked(path: tuple[str, ...], value: object) -> None:

@@ -20,13 +20,13 @@ from bao_backup.adapters.kubernetes.job_outcome.reasons import (
 )
 from bao_backup.core.errors.base import one_line
 
-PAGE = (Path(__file__).parents[4] / "docs" / "errors.md").read_text()
+PAGE = (Path(__file__).parents[4] / "docs/reference/errors.md").read_text()
 reasons = st.sampled_from(sorted(REASONS))
 
 
 @pytest.mark.parametrize("reason", REASONS)
 def test_a_reason_is_explained(reason: str) -> None:
-    """docs/errors.md has every reason, with what to do."""
+    """docs/reference/errors.md has every reason, with what to do."""
     part = PAGE.partition("## How a slot ends without a result")[2].partition("\n## ")[0]
     (row,) = (line for line in part.splitlines() if line.startswith(f"| `{reason}` | "))
     _, _, exit_code, meaning, advice, _ = (cell.strip() for cell in row.split("|"))

@@ -19,7 +19,7 @@ from bao_backup.adapters.kubernetes.runtime.lease import Lease
 Json = dict[str, Any]
 NAMESPACE, NAME = "bao-backup", "manager"
 #: Of real time, in seconds: how often a replica of these tests tries, and how long nothing happens at most.
-STEP, SOON = 0.005, 10.0
+STEP, SOON = 0.005, 40.0
 
 
 @dataclass

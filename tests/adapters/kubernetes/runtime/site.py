@@ -53,6 +53,7 @@ class Site:
         self.gone: list[str] = []
         self.told: list[RecordEvent] = []
         self._most_runs = most_runs
+        self.options = JobOptions(image="registry.example/bao-backup:1")
         self.runtime: KubernetesRuntime
 
     def put(self, document: Json, status: Json | None = None) -> Json:
@@ -112,7 +113,7 @@ class Site:
                 self.runtime = KubernetesRuntime(
                     api,
                     clock=HandClock(START),
-                    options=JobOptions(image="registry.example/bao-backup:1"),
+                    options=self.options,
                     report=lambda _, event: self.told.append(event),
                     changed=self.changed.append,
                     gone=self.gone.append,

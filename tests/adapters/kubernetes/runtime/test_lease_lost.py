@@ -66,7 +66,7 @@ def test_a_call_that_hangs_loses_it_in_time() -> None:
             site.clock.advance(RENEW_WITHIN - 0.3)
             began = time.monotonic()
             await soon(keeping)
-            assert time.monotonic() - began < 2
+            assert time.monotonic() - began < RENEW_WITHIN / 2
 
     run(work)
 
@@ -139,6 +139,19 @@ def test_what_was_given_back_is_free_at_once() -> None:
             assert (site.spec()["holderIdentity"], site.spec()["leaseTransitions"]) == ("b", 1)
             await holder.release()
             assert site.spec()["holderIdentity"] == "b"
+
+    run(work)
+
+
+def test_it_is_given_back_after_a_late_renewal() -> None:
+    """A renewal that was cancelled may still arrive, between the read and the write of the release."""
+
+    async def work(site: Site) -> None:
+        async with site.replica("a") as lease:
+            await soon(lease.acquire())
+            site.server.befall = answering(409, method="PUT", times=1)
+            await lease.release()
+            assert (site.spec()["holderIdentity"], lease.trouble) == ("", None)
 
     run(work)
 

@@ -13,7 +13,7 @@ from tests.contracts.runtime.kubernetes_restores import CLUSTER, NAME, RUN, OnAp
 from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
-from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORES
+from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORE_KINDS, RESTORES
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts, last_durations
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
@@ -524,3 +524,27 @@ def test_a_status_is_read_as_far_as_it_can_be(stage: OnApiInMemory) -> None:
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Failed", "snapshotSize": "much"}})
     stage._see()
     assert look(stage)[0].status == replace(RestoreStatus(), phase=RestorePhase.FAILED)
+
+
+def test_the_same_restore_in_the_other_group_is_a_copy(stage: OnApiInMemory) -> None:
+    """It sees neither the cluster nor the Job, which are the original's."""
+    stage.do(stage.runtime.start(stage.uid, START))
+    original, kind = there(stage), RESTORE_KINDS[1]
+    stage.server.put(
+        kind, original | {"apiVersion": kind[0], "metadata": original["metadata"] | {"uid": "2"}}
+    )
+    stage.again()
+    copy, _ = stage.do(stage.runtime.observe("2"))
+    assert (copy.copied, copy.cluster, copy.run, copy.namesake) == (True, None, None, None)
+    assert (look(stage)[0].copied, look(stage)[0].run.name) == (False, RUN)
+
+
+def test_a_hold_of_the_cluster_reaches_backups_and_restores(stage: OnApiInMemory) -> None:
+    """Of its annotations, the document has only this one."""
+    hold, cluster = {"openbao.org/restore-hold": "1"}, stage.server.find(CLUSTERS, stage.namespace, CLUSTER)
+    stage.server.put(
+        CLUSTERS, cluster | {"metadata": cluster["metadata"] | {"annotations": hold | {"a": "b"}}}
+    )
+    stage.again()
+    seen, _ = look(stage)
+    assert seen.cluster.document.metadata.annotations == seen.cluster_document.metadata.annotations == hold

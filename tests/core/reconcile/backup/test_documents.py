@@ -63,6 +63,18 @@ def test_a_document_that_was_always_right_has_no_condition_for_it() -> None:
     assert world.status.condition("DocumentValid") is None
 
 
+def test_a_probable_mistake_is_told_once_and_stops_nothing() -> None:
+    """As an event, and in the condition."""
+    world = World(retention={"maxAge": "1m"})
+    world.until(at("01:00"))
+    world.finish()
+    world.until(at("02:00"))
+    (told,) = world.told("ProbableMistake")
+    assert "spec.backup.retention.maxAge: 1m is shorter" in told
+    valid = world.status.condition("DocumentValid")
+    assert (len(world.started), valid.status, valid.message) == (2, "True", told)
+
+
 def test_a_field_without_effect_is_told_once_and_stops_nothing() -> None:
     """A field of a later version is named in a condition until it is removed."""
     world = World(restoreTest={"schedule": "@weekly"})

@@ -17,6 +17,9 @@ from bao_backup.core.reconcile.backup.observed import Blocked
         ({"spec__paused": True}, "Paused"),
         ({"suspend": True}, "Suspended"),
         ({"status__restore": {"name": "x"}}, "RestoreInProgress"),
+        ({"metadata__annotations": {"openbao.org/restore-hold": "1"}}, "RestoreHold"),
+        ({"status__breakGlass": {"active": True, "nonce": "1"}}, "BreakGlass"),
+        ({"status__blueGreen": {"phase": "Promoting"}}, "UpgradeInProgress"),
     ],
 )
 def test_a_run_that_was_removed_is_not_started_again_against_preflight(

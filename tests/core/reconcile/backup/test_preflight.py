@@ -23,6 +23,7 @@ UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
 UNFINISHED = Run(name="backup-prod-x", state=RunState.UNFINISHED)
 FINISHED = Run(name="backup-prod-x", state=RunState.FINISHED)
 THEIRS = Run(name="backup-prod-y", state=RunState.UNFINISHED, ours=False)
+HALTED = {"active": True, "nonce": "n"}
 SEALED = Health(ready=False, reason="Sealed", message="every node is sealed")
 
 
@@ -37,6 +38,12 @@ READY: dict[str, Observed] = {
     "nobody writes the phase of a server that nobody manages": observed(
         {"spec.connection": {"addresses": ["https://bao:8200"]}, "status.phase": ""}
     ),
+    "a restore is history": observed({"status.restore": {"restartCompletedAt": "2026-01-05T03:00:00Z"}}),
+    "a blue-green upgrade is over": observed({"status.blueGreen": {"phase": "Idle", "blueRevision": "a"}}),
+    "break-glass is over": observed({"status.breakGlass": {"active": False, "nonce": "n"}}),
+    "break-glass is acknowledged": observed({"status.breakGlass": HALTED, "spec.breakGlassAck": "n"}),
+    "the hold is empty": observed({"metadata.annotations": {"openbao.org/restore-hold": ""}}),
+    "a status of another form": observed({"status.blueGreen": [1], "status.breakGlass": "x"}),
     "the lock is ours": observed(lock=OURS),
     "its runs have ended": observed(runs=(FINISHED,)),
     "the login comes from selfInit": observed(
@@ -53,6 +60,8 @@ BLOCKED: dict[str, Observed] = {
     "ClusterNotRunning": observed({"status.phase": "BackingUp"}),
     "UpgradeInProgress": observed({"status.upgrade": {"targetVersion": "2.5.0"}}),
     "RestoreInProgress": observed({"status.restore": {"name": "x"}}),
+    "RestoreHold": observed({"metadata.annotations": {"openbao.org/restore-hold": "uid"}}),
+    "BreakGlass": observed({"status.breakGlass": HALTED, "spec.breakGlassAck": "an earlier one"}),
     "OperationLocked": observed(lock=UPGRADE),
     "BackupRunning": observed(runs=(FINISHED, UNFINISHED)),
     "AnotherManager": observed(runs=(THEIRS,)),
@@ -84,6 +93,20 @@ def test_only_suspend_lets_a_person_pass(reason: str) -> None:
     """It stops the schedule; every other obstacle stops a manual run, too."""
     blocked = preflight(BLOCKED[reason], Trigger.MANUAL)
     assert (blocked is None) == (reason == "Suspended")
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"status.blueGreen": {"phase": "Promoting"}}, "UpgradeInProgress"),
+        ({"status.blueGreen": {"phase": "RollingBack"}}, "UpgradeInProgress"),
+        ({"status.breakGlass": {"active": True}}, "BreakGlass"),
+        ({"metadata.annotations": {"kubebao.org/restore-hold": "uid"}}, "RestoreHold"),
+    ],
+)
+def test_other_forms_of_the_operator_s_holds(changes, reason):
+    """A manual run waits, too."""
+    assert preflight(observed(changes), Trigger.MANUAL).reason == reason
 
 
 def test_messages_name_what_is_in_the_way() -> None:

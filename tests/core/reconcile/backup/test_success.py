@@ -11,7 +11,7 @@ from tests.core.reconcile.backup.world import DAY, HOUR, MINUTE, SECOND, World, 
 
 from bao_backup.core.catalog.backups import KeysProof, KeysState, Trigger
 from bao_backup.core.catalog.names import parse_key
-from bao_backup.core.documents.status import LOCK_HOLDER
+from bao_backup.core.documents.status import LOCK_HOLDER, LatestSnapshot
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.run.result import decode_result, encode_result
 
@@ -271,7 +271,7 @@ def test_a_backup_that_holds_far_less() -> None:
         world.settle()
         condition = world.status.condition("InventoryDropped")
         assert (condition is not None) == bool(shrunk)
-        assert condition is None or condition.message.startswith("x.snap holds far less")
+        assert condition is None or condition.message.startswith("x.snap has shrunk")
         assert world.status.consecutive_failures == 0
     assert len(world.told("InventoryDropped")) == 1
 
@@ -288,3 +288,25 @@ def test_something_else_deletes_the_backups() -> None:
         assert condition.reason == ("BackupsMissing" if hour == 2 else "RetentionApplied")
     (event,) = world.told("BackupsMissing")
     assert event.startswith(f"{world.started[0].key} is gone")
+
+
+@pytest.mark.parametrize("unfit", [{"size": 8 * 2**30 + 1}, {"cluster_id": ""}, {"server_version": "v" * 65}])
+def test_latest_snapshot_is_of_the_last_backup_or_absent(unfit) -> None:
+    """The OpenBao operator's schema would refuse the whole status for a value beyond its limits."""
+    world, fit = (
+        World(schedule="0 * * * *"),
+        {"cluster_id": "c", "server_version": "2.7.2", "size": 8 * 2**30},
+    )
+    found = []
+    for slot, fields in (("02:00", fit), ("03:00", fit | unfit)):
+        world.until(at(slot))
+        world.finish()
+        name, run = next(reversed(world.runs.items()))
+        world.runs[name] = replace(run, result=replace(run.result, sha256="ab" * 32, **fields))
+        world.settle()
+        found.append(world.status.latest_snapshot)
+    assert found == [
+        LatestSnapshot(digest="sha256:" + "ab" * 32, cluster_id="c", version="2.7.2", size=2**33),
+        None,
+    ]
+    assert world.status.successful_backups == 2

@@ -143,6 +143,17 @@ def test_it_waits_for_room_and_while_paused() -> None:
     assert list(world.checks) == ["scrub-prod-20261122-013000"]
 
 
+def test_it_waits_during_a_restore_hold() -> None:
+    """As the OpenBao operator's retention and restore tests do."""
+    world = scrubbing(suspend=True)
+    world.edit(metadata__annotations={"openbao.org/restore-hold": "uid"})
+    world.until(at("02:10"))
+    assert world.checks == {}
+    world.edit(metadata__annotations={})
+    world.settle()
+    assert list(world.checks) == ["scrub-prod-20261122-013000"]
+
+
 def test_a_lost_run_is_started_again_and_then_given_up() -> None:
     """A manager may be killed before it starts the run."""
     world = scrubbing(suspend=True)
@@ -231,3 +242,16 @@ def test_copies_are_overdue_after_two_slots_and_a_day(schedule: str, valid: date
     world.until(over)
     assert verdict(world, "BackupsCopied") == ("False", "Overdue")
     assert len(world.told("CopyOverdue")) == 1
+
+
+def test_kinds_that_are_due_together_take_turns():
+    """Never two at once, and a scrub that is always due keeps no copy out."""
+    world = scrubbing(
+        suspend=True,
+        scrub={"schedule": "* * * * *"},
+        copy={"schedule": "* * * * *", "target": {"provider": "file", "path": "/copies"}},
+    )
+    for minute in ("00:20", "00:30", "00:40", "00:50"):
+        world.until(at(minute))
+        end(world)  # it fails unless exactly one is under way
+    assert [name.partition("-")[0] for name in world.checks] == ["scrub", "copy", "scrub", "copy", "scrub"]

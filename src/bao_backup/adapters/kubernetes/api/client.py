@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import AsyncIterator, Mapping
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from typing import Any
 from urllib.parse import quote
 
@@ -16,6 +16,7 @@ import aiohttp
 import msgspec
 from kubernetes_asyncio.client import ApiClient, ApiException
 
+from bao_backup.core.documents.groups import API_VERSIONS
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.kubernetes import (
     KubernetesConflictError,
@@ -38,8 +39,10 @@ LONGEST_ANSWER = 400
 DEEPEST = 12_000
 
 #: group and version of each kind's path; "" is the core group.
-CLUSTERS = ("openbao.org/v1alpha1", "openbaoclusters")
-RESTORES = ("openbao.org/v1alpha1", "openbaorestores")
+CLUSTER_KINDS = tuple((version, "openbaoclusters") for version in API_VERSIONS)
+RESTORE_KINDS = tuple((version, "openbaorestores") for version in API_VERSIONS)
+#: Those of our own CRDs.
+CLUSTERS, RESTORES = CLUSTER_KINDS[0], RESTORE_KINDS[0]
 JOBS = ("batch/v1", "jobs")
 PODS = ("v1", "pods")
 EVENTS = ("v1", "events")
@@ -91,9 +94,33 @@ class KubernetesApi:
         page = await self._call("GET", path_of(kind, namespace), query={"limit": "1"})
         return str(page["metadata"]["resourceVersion"])
 
+    async def serves(self, kind: Kind) -> bool:
+        """Whether the CRD of this kind is installed. Every account may ask that."""
+        try:
+            group = await self._call("GET", f"/apis/{kind[0]}")
+        except KubernetesMissingError:
+            return False
+        return any(each.get("name") == kind[1] for each in group.get("resources") or ())
+
+    @asynccontextmanager
+    async def if_served(self, kind: Kind) -> AsyncIterator[None]:
+        """Turn a denial into KubernetesMissingError if the CRD is not installed: rights are checked first."""
+        try:
+            yield
+        except KubernetesDeniedError as denied:
+            with suppress(KubernetesDeniedError):  # the identity itself is not accepted
+                if not await self.serves(kind):
+                    raise KubernetesMissingError(denied.doing, "its CRD is not installed") from None
+            raise
+
     async def create(self, kind: Kind, namespace: str, body: Json) -> Json:
         """Create an object. Raises KubernetesConflictError if the name is taken."""
         return await self._call("POST", path_of(kind, namespace), body=body)
+
+    async def dry_run(self, kind: Kind, namespace: str, body: Json) -> None:
+        """Raise what `create` would, and KubernetesRefusedError for fields that the CRD would drop."""
+        query = {"dryRun": "All", "fieldValidation": "Strict"}
+        await self._call("POST", path_of(kind, namespace), body=body, query=query)
 
     async def patch(self, kind: Kind, namespace: str, name: str, body: Json, *, part: str = "") -> Json:
         """Merge `body` into the object, or into its subresource `part`. Returns the new object.

@@ -25,8 +25,13 @@ BACKUP_TYPE = "openbao.org/backup-type"
 
 #: Annotation of a cluster: any value asks for a manual run.
 TRIGGER = "openbao.org/trigger-backup"
-#: Annotation of a cluster with the manager's status, if the installed CRD lacks fields for it.
+#: Annotation with the manager's status, if the installed CRD lacks fields for it: of a Lease, and as a copy
+#: of the cluster.
 MEMORY = "openbao.org/bao-backup-memory"
+#: Annotation of that Lease: the digest of the cluster's copy when the Lease was written.
+MEMORY_REPLACES = "openbao.org/bao-backup-replaces"
+#: The value of MANAGED_BY on that Lease. With OURS, `health` would take it for a manager's.
+OUR_MEMORY = "bao-backup-memory"
 #: Annotations of a Job: the object's key, the cluster's whole name and uid, the slot, the number of the
 #: attempt.
 KEY = "openbao.org/backup-key"
@@ -43,6 +48,10 @@ RELEASED = "openbao.org/restore-released"
 RECORDED = "openbao.org/result-recorded"
 #: Annotation of a Job that the manager ended since its pod could not start: "REASON: MESSAGE".
 ENDED_BECAUSE = "openbao.org/ended-because"
+#: Annotation of the Lease: the namespaces that its holder manages, with spaces between them. Empty: all.
+MANAGED_NAMESPACES = "openbao.org/managed-namespaces"
+#: Annotation of the Lease: its holder's findings about itself.
+FINDINGS = "openbao.org/findings"
 
 LONGEST_LABEL = 63
 LONGEST_NAME = 253

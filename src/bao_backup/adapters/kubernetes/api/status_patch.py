@@ -11,7 +11,8 @@ import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import Json
 from bao_backup.core.documents.restore import RestoreStatus
-from bao_backup.core.documents.status import BackupStatus, OperationLock
+from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock
+from bao_backup.core.health.ready import MARK, READY
 
 #: Every field of `status.backup` that is ours, by its JSON name.
 OUR_FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(BackupStatus))
@@ -73,6 +74,25 @@ def lock_patch(raw: Mapping[str, Any], lock: OperationLock | None) -> Json | Non
     """The patch from the lock in `raw` to `lock`; None removes it."""
     locked = raw.get("operationLock")
     return None if lock is None else _difference(locked if isinstance(locked, Mapping) else {}, _plain(lock))
+
+
+def conditions_patch(raw: Mapping[str, Any], ready: Condition | None) -> list[Any] | None:
+    """`status.conditions` with this `Ready`, or without ours. None if nothing changes.
+
+    Other conditions stay as they are, and so does a `Ready` that another operator wrote.
+    """
+    conditions = raw.get("conditions") or []
+    if not isinstance(conditions, list):
+        return None
+    old = next((each for each in conditions if isinstance(each, dict) and each.get("type") == READY), None)
+    if old is not None and not str(old.get("message")).startswith(MARK):
+        return None
+    new = _plain(ready)
+    if old and new and old.get("status") == new["status"] and "lastTransitionTime" in old:
+        new["lastTransitionTime"] = old["lastTransitionTime"]
+    return (
+        None if new == old else [*(each for each in conditions if each is not old), *([new] if new else [])]
+    )
 
 
 def lacks(raw: Mapping[str, Any], status: BackupStatus) -> frozenset[str]:

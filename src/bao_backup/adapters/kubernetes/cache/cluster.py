@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
+from datetime import datetime
 from functools import lru_cache
 from typing import Any, NamedTuple, Self
 
 import msgspec
 
-from bao_backup.adapters.kubernetes.api.names import MEMORY, TRIGGER
+from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
+from bao_backup.adapters.kubernetes.api.names import MEMORY
+from bao_backup.core.admission.hosts import with_plain_http
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, read_lock, with_status
+from bao_backup.core.documents.groups import annotation_key
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.errors.configuration import DocumentError, Problem
+from bao_backup.core.reconcile.backup.other_operator import RESTORE_HOLD
 from bao_backup.core.resolve.job import job_problems
 from bao_backup.core.resolve.restore_requirements import read_for_restore
 from bao_backup.core.values import Value
@@ -22,7 +28,12 @@ from bao_backup.core.values import Value
 DECODED = 128
 #: A field of `status.backup` that is there with each schedule, and that the CRD of no other operator has.
 _ONLY_OURS = "schedule"
+#: Only our CRD has these. One of them is there once a manager has seen the document.
+_OURS_ALONE = frozenset({_ONLY_OURS, "observedGeneration"})
+_TRIGGER = "trigger-backup"
 _FIELDS = msgspec.structs.fields(BackupStatus)
+#: API version, namespace, name, uid, generation, the annotations that matter, and the hosts with plain HTTP.
+_Head = tuple[str, str, str, str, int, tuple[tuple[str, str], ...], tuple[str, ...]]
 
 
 class _Memory(Value, frozen=True, kw_only=True):
@@ -47,12 +58,27 @@ class CachedCluster(NamedTuple):
     trigger: str
     #: The annotation with the status, where the installed CRD lacks fields of it; else empty.
     memory: str
+    api_version: str
+    #: The key of the annotation that asks for a manual run.
+    trigger_key: str
+    #: Key and value of the annotation that holds it after a restore; empty when there is none.
+    hold: tuple[tuple[str, str], ...]
+    #: The memory that counts in place of the annotation: that of its Lease, or of its twin.
+    newer_memory: str | None = None
+    #: The API version of a document with the same name that does not count; empty when there is none.
+    twin: str = ""
+    #: The request in the second group's annotation, where both groups have one.
+    second_trigger: str = ""
+    #: The hosts that its target may ask over plain HTTP.
+    plain_http: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Self:
         """Make it from the API server's object."""
         metadata = body["metadata"]
         annotations = metadata.get("annotations") or {}
+        trigger, hold = (annotation_key(annotations, name) for name in (_TRIGGER, RESTORE_HOLD))
+        second = annotation_key({**annotations, trigger: ""}, _TRIGGER)
         return cls(
             namespace=metadata["namespace"],
             name=metadata["name"],
@@ -61,9 +87,41 @@ class CachedCluster(NamedTuple):
             version=metadata["resourceVersion"],
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
-            trigger=annotations.get(TRIGGER, ""),
+            trigger=annotations.get(trigger, ""),
             memory=annotations.get(MEMORY, ""),
+            api_version=sys.intern(body.get("apiVersion") or CLUSTERS[0]),
+            trigger_key=trigger,
+            hold=((hold, annotations[hold]),) if hold else (),
+            second_trigger=annotations.get(second, ""),
         )
+
+    @property
+    def kind(self) -> Kind:
+        """Its kind, in its group."""
+        return self.api_version, CLUSTERS[1]
+
+    @property
+    def newest_memory(self) -> str:
+        """The memory that counts; empty when there is none."""
+        return self.memory if self.newer_memory is None else self.newer_memory
+
+    @property
+    def needs_memory(self) -> bool:
+        """Whether `status.backup` may be incomplete, as with another operator's CRD."""
+        backup = self._backup()
+        return bool(backup) and not backup.keys() & _OURS_ALONE
+
+    @property
+    def is_remembered(self) -> bool:
+        """Whether a manager has written its status."""
+        return self.uid in self.newest_memory or bool(self._backup().keys() & _OURS_ALONE)
+
+    def annotation_lacks_run(self, before: datetime) -> bool:
+        """Whether `status.backup` shows a run from before this time that the annotation does not know."""
+        shown = read_backup_status(self._backup()).last_attempt_time
+        if shown is None or shown >= before:
+            return False
+        return self.uid not in self.memory or self.read_status().last_attempt_time != shown
 
     def raw_status(self) -> dict[str, Any]:
         """The decoded `status`. Empty if it is missing."""
@@ -71,7 +129,7 @@ class CachedCluster(NamedTuple):
 
     def read_document(self) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         """The document, or its problems, with those that it has only on Kubernetes."""
-        read, problems = _read_spec(self.namespace, self.name, self.uid, self.generation, self.spec)
+        read, problems = _read_spec(self._head(), self.spec)
         return with_status(read, self.raw_status()) if read else None, problems
 
     def read_for_restore(self, restore: OpenBaoRestore) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
@@ -79,19 +137,19 @@ class CachedCluster(NamedTuple):
         read, problems = self.read_document()
         if read is not None:
             return read, problems
-        document = _document(self.namespace, self.name, self.uid, self.generation, self.spec)
+        document = _document(self._head(), self.spec)
         try:
             return with_status(read_for_restore(document, restore), self.raw_status()), ()
         except DocumentError as error:
             return None, error.problems
 
+    @lru_cache(maxsize=DECODED)  # noqa: B019 - bounded, and one round reads it several times
     def read_status(self) -> BackupStatus:
-        """The status as the manager wrote it. The annotation has the fields that the CRD has no room for."""
-        backup = self.raw_status().get("backup")
-        backup = backup if isinstance(backup, dict) else {}
-        if self.memory:
+        """The status as the manager wrote it. The memory has the fields that the CRD has no room for."""
+        backup = self._backup()
+        if self.newest_memory:
             try:
-                memory = msgspec.json.decode(self.memory, type=_Memory)
+                memory = msgspec.json.decode(self.newest_memory, type=_Memory)
                 if memory.uid == self.uid:
                     # Where the CRD is ours, nobody can change by an annotation what the status has.
                     return read_backup_status(memory.status | (backup if _ONLY_OURS in backup else {}))
@@ -104,26 +162,41 @@ class CachedCluster(NamedTuple):
         lock = self.raw_status().get("operationLock")
         return read_lock(lock) if lock else None
 
+    def _backup(self) -> dict[str, Any]:
+        backup = self.raw_status().get("backup")
+        return backup if isinstance(backup, dict) else {}
+
+    def _head(self) -> _Head:
+        return (
+            self.api_version,
+            self.namespace,
+            self.name,
+            self.uid,
+            self.generation,
+            self.hold,
+            self.plain_http,
+        )
+
 
 @lru_cache(maxsize=DECODED)
-def _read_spec(
-    namespace: str, name: str, uid: str, generation: int, spec: bytes
-) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
+def _read_spec(head: _Head, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
     """The document without its status. It is cached: starting a run reads it several times."""
     try:
-        read = parse_cluster(_document(namespace, name, uid, generation, spec), strict=False)
+        read = parse_cluster(_document(head, spec), strict=False)
     except DocumentError as error:
         return None, error.problems
     problems = job_problems(read)
     return (None, problems) if problems else (read, ())
 
 
-def _document(namespace: str, name: str, uid: str, generation: int, spec: bytes) -> dict[str, Any]:
+def _document(head: _Head, spec: bytes) -> dict[str, Any]:
+    api_version, namespace, name, uid, generation, annotations, plain_http = head
+    metadata = {"name": name, "namespace": namespace, "uid": uid, "generation": generation}
     return {
-        "apiVersion": "openbao.org/v1alpha1",
+        "apiVersion": api_version,
         "kind": "OpenBaoCluster",
-        "metadata": {"name": name, "namespace": namespace, "uid": uid, "generation": generation},
-        "spec": msgspec.json.decode(spec),
+        "metadata": metadata | {"annotations": dict(annotations)},
+        "spec": with_plain_http(msgspec.json.decode(spec), "backup", plain_http),
     }
 
 

@@ -7,16 +7,25 @@ was open. Events keep coming while it lists.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
-from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORES, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import (
+    CLUSTER_KINDS,
+    JOBS,
+    LEASES,
+    RESTORE_KINDS,
+    Kind,
+    KubernetesApi,
+)
 from bao_backup.adapters.kubernetes.api.names import CLUSTER, label_value
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer
-from bao_backup.adapters.kubernetes.cache.jobs import SELECTOR, JobCache, cluster_uid, restore_uid
+from bao_backup.adapters.kubernetes.cache.jobs import JobCache, cluster_uid, restore_uid
+from bao_backup.adapters.kubernetes.cache.listing import Listing
+from bao_backup.adapters.kubernetes.cache.memory import Memory, with_memory
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place, RestoreCache
+from bao_backup.adapters.kubernetes.cache.twins import in_force
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
+from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.reconcile.backup.observed import UnfinishedRestore
 
 
@@ -26,20 +35,32 @@ class ObjectCache:
     Args:
         changed: called with the uid of each cluster that changed.
         gone: called with the uid of each cluster that was deleted.
+        plain_http: the hosts that targets may ask over plain HTTP.
     """
 
-    def __init__(self, changed: Callable[[str], None], gone: Callable[[str], None]) -> None:
+    def __init__(
+        self, changed: Callable[[str], None], gone: Callable[[str], None], plain_http: tuple[str, ...] = ()
+    ) -> None:
+        self._plain_http = plain_http
         self._changed = changed
         self._gone = gone
         self._restore_changed: Callable[[str], None] = _ignore
         self._restore_gone: Callable[[str], None] = _ignore
         #: Whether the CRD of restores is installed.
         self.has_restores = False
+        #: The kinds of documents that the last `relist` found.
+        self.kinds: frozenset[Kind] = frozenset()
+        #: The clusters by uid. Of two documents with one name, only the one in force is here.
         self.clusters: dict[str, CachedCluster] = {}
+        #: cluster's uid -> its Lease
+        self.memories: dict[str, Memory] = {}
+        #: All documents of clusters, by uid; and their uids by namespace, label and API version.
+        self._documents: dict[str, CachedCluster] = {}
+        self._document_uids: dict[tuple[str, str, str], str] = {}
         self.jobs = JobCache()
         #: (namespace, label of the cluster) -> its uid
         self._uids: dict[tuple[str, str], str] = {}
-        self._restores = RestoreCache()
+        self._restores = RestoreCache(plain_http)
         #: uids of objects deleted since `relist` began: its lists may still contain them.
         self._deleted: set[str] | None = None
 
@@ -49,10 +70,19 @@ class ObjectCache:
 
     def cluster(self, uid: str) -> CachedCluster:
         """The cluster. Raises InternalError if it is not in the cache."""
-        cached = self.clusters.get(uid)
+        cached = self.document(uid)
         if cached is None:
             raise InternalError(f"find the cluster {uid}", "there is none of this uid")
         return cached
+
+    def document(self, uid: str) -> CachedCluster | None:
+        """The cluster, even if its twin has just taken over. None if it is not in the cache."""
+        return self.clusters.get(uid) or self._documents.get(uid)
+
+    def has_version(self, body: Mapping[str, Any]) -> bool:
+        """Whether exactly this version of a cluster is in the cache."""
+        cached = self._documents.get(body["metadata"]["uid"])
+        return cached is not None and cached.version == body["metadata"]["resourceVersion"]
 
     def named(self, namespace: str, name: str) -> CachedCluster | None:
         """The cluster with this name. None if there is none."""
@@ -70,6 +100,10 @@ class ObjectCache:
         """The restore. None if it is not in the cache."""
         return self._restores.get(uid)
 
+    def repeats_another(self, restore: CachedRestore) -> bool:
+        """Whether the other group had a restore of this name first."""
+        return self._restores.repeats_another(restore)
+
     def all_restores(self) -> list[CachedRestore]:
         """All restores in the cache, finished ones included."""
         return self._restores.all()
@@ -86,26 +120,33 @@ class ObjectCache:
         With `just_read` it replaces the cached object whatever its version is: versions go back when the API
         server's own data are restored.
         """
-        new = CachedCluster.of(body)
-        old = self.clusters.get(new.uid)
-        place = (new.namespace, label_value(new.name))
-        before = old or self.clusters.get(self._uids.get(place, ""))
+        if not just_read and self.has_version(body):
+            return
+        new = CachedCluster.of(body)._replace(plain_http=self._plain_http)
+        key = (*_place(new), new.api_version)
+        before = self._documents.get(new.uid) or self._documents.get(self._document_uids.get(key, ""))
         if before is not None and not just_read and not is_newer(new.version, before.version):
             return
-        if old is None and by_us:
+        if by_us and new.uid not in self._documents:
             return  # it was deleted before our write was answered
         if before is not None and before.uid != new.uid:
             self._drop(before.uid)  # deleted and created again, without an event
-        self.clusters[new.uid] = new
-        self._uids[place] = new.uid
-        if not by_us:
-            self._changed(new.uid)
-        self._notify_restores((new.namespace, new.name))
+        self._documents[new.uid] = with_memory(new, self.memories.get(new.uid))
+        self._document_uids[key] = new.uid
+        self._choose(new, by_us=by_us)
+
+    def store_memory(self, memory: Memory) -> None:
+        """Store a cluster's Lease. The change is not reported."""
+        self.memories[memory.uid] = memory
+        if (cached := self._documents.get(memory.uid)) is not None:
+            self._documents[memory.uid] = with_memory(cached, memory)
+            self._choose(cached, by_us=True)
 
     def drop_cluster(self, body: Mapping[str, Any]) -> None:
         """Remove a deleted cluster."""
         self._note_deleted(body)
         self._drop(body["metadata"]["uid"])
+        self.memories.pop(body["metadata"]["uid"], None)
 
     def store_job(self, body: Mapping[str, Any], *, by_us: bool = False) -> None:
         """Store a new or changed Job. Changes `by_us` are not reported."""
@@ -144,7 +185,7 @@ class ObjectCache:
         Returns the errors of namespaces that could not be listed; the clusters of the others are managed.
         Raises where no namespace could be listed. The CRD of restores may be missing.
         """
-        clusters, restores = set(self.clusters), self._restores.uids()
+        clusters, restores = set(self._documents), self._restores.uids()
         jobs = {job["metadata"]["uid"]: job for job in self.jobs.all()}
         self._deleted = set()
         try:
@@ -162,34 +203,26 @@ class ObjectCache:
     async def _list(
         self, api: KubernetesApi, namespaces: Sequence[str]
     ) -> tuple[set[str], dict[str, KubernetesError]]:
-        """List the objects of a kind into the cache. Returns their uids, and the errors by namespace."""
+        """List the objects into the cache. Returns their uids, and the errors by namespace."""
         there: set[str] = set()
-        refused: dict[str, KubernetesError] = {}
-        has_restores = False
 
-        def see(body: Mapping[str, Any], take: Callable[[Mapping[str, Any]], None]) -> None:
+        def see(kind: Kind, body: Mapping[str, Any]) -> None:
             uid = body["metadata"]["uid"]
             there.add(uid)
-            if uid not in (self._deleted or ()):
-                take(body)
+            if uid in (self._deleted or ()):
+                return
+            if kind == JOBS:
+                self.store_job(body)
+            elif kind == LEASES:
+                self._store_listed(Memory.of(body))
+            else:
+                (self.store_cluster if kind in CLUSTER_KINDS else self.store_restore)(body)
 
-        for namespace in namespaces:
-            try:
-                # Clusters last: without the right to list Jobs, a cluster would seem to have none.
-                async for body in api.list(JOBS, namespace, labelSelector=SELECTOR):
-                    see(body, self.store_job)
-                with suppress(KubernetesMissingError):
-                    async for body in api.list(RESTORES, namespace):
-                        see(body, self.store_restore)
-                    has_restores = True
-                async for body in api.list(CLUSTERS, namespace):
-                    see(body, self.store_cluster)
-            except (KubernetesDeniedError, KubernetesMissingError) as error:
-                refused[namespace] = error
-                if len(refused) == len(namespaces):
-                    raise
-        self.has_restores = has_restores
-        return there, refused
+        listing = Listing(api, see)
+        await listing.run(namespaces)
+        self.kinds = frozenset(listing.kinds)
+        self.has_restores = not self.kinds.isdisjoint(RESTORE_KINDS)
+        return there, listing.refused
 
     # --- the rest ------------------------------------------------------------------------------
 
@@ -197,15 +230,31 @@ class ObjectCache:
         if self._deleted is not None:
             self._deleted.add(body["metadata"]["uid"])
 
+    def _store_listed(self, memory: Memory) -> None:
+        known = self.memories.get(memory.uid)
+        if known is None or is_newer(memory.version, known.version):
+            self.store_memory(memory)
+
     def _drop(self, uid: str) -> None:
-        cached = self.clusters.pop(uid, None)
-        if cached is None:
-            return
-        place = (cached.namespace, label_value(cached.name))
-        if self._uids.get(place) == uid:
-            del self._uids[place]
-        self._gone(uid)
-        self._notify_restores((cached.namespace, cached.name))
+        cached = self._documents.pop(uid, None)
+        if cached is not None:
+            del self._document_uids[*_place(cached), cached.api_version]
+            self._choose(cached, by_us=False)
+
+    def _choose(self, changed: CachedCluster, *, by_us: bool) -> None:
+        """Put in force the document that counts among those with this name, and report what changed."""
+        place = _place(changed)
+        uids = (self._document_uids.get((*place, version)) for version, _ in CLUSTER_KINDS)
+        documents = [self._documents[uid] for uid in uids if uid]
+        chosen, before = in_force(documents) if documents else None, self._uids.get(place)
+        if before is not None and (chosen is None or chosen.uid != before):
+            del self.clusters[before], self._uids[place]
+            self._gone(before)
+        if chosen is not None:
+            self.clusters[chosen.uid], self._uids[place] = chosen, chosen.uid
+            if not by_us or chosen.uid != before:
+                self._changed(chosen.uid)
+        self._notify_restores((changed.namespace, changed.name))
 
     def _drop_restore(self, uid: str) -> None:
         cached = self._restores.drop(uid)
@@ -241,6 +290,10 @@ class ObjectCache:
         for uid in self._restores.uids_of(place):
             if uid != but:
                 self._restore_changed(uid)
+
+
+def _place(cached: CachedCluster) -> tuple[str, str]:
+    return cached.namespace, label_value(cached.name)
 
 
 def _ignore(_: str) -> None:

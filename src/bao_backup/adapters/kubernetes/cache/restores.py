@@ -8,8 +8,11 @@ from typing import Any, NamedTuple, Self
 
 import msgspec
 
+from bao_backup.adapters.kubernetes.api.client import RESTORES, Kind
 from bao_backup.adapters.kubernetes.api.objects import LONG_AGO
 from bao_backup.adapters.kubernetes.cache.cluster import decode_object, is_newer
+from bao_backup.core.admission.hosts import with_plain_http
+from bao_backup.core.documents.groups import API_VERSIONS
 from bao_backup.core.documents.restore import (
     OpenBaoRestore,
     RestoreStatus,
@@ -25,6 +28,8 @@ Place = tuple[str, str]
 
 #: Velero sets this label on each object that it restores.
 RESTORED_BY_VELERO = "velero.io/restore-name"
+#: The OpenBao operator sets this annotation on each document that it moves to its new group.
+MOVED_BY_OPERATOR = "migration.kubebao.org/source-uid"
 
 
 class CachedRestore(NamedTuple):
@@ -39,12 +44,15 @@ class CachedRestore(NamedTuple):
     created: datetime
     #: Whether it is being deleted.
     leaving: bool
-    #: Whether it comes from a backup of Kubernetes.
+    #: Whether it comes from a backup of Kubernetes, or from the other group.
     copied: bool
     #: The cluster that it may write to. The name is empty if it is finished or will never begin.
     place: Place
     spec: bytes
     status: bytes
+    api_version: str
+    #: The hosts that its target may ask over plain HTTP.
+    plain_http: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Self:
@@ -59,11 +67,18 @@ class CachedRestore(NamedTuple):
             version=metadata["resourceVersion"],
             created=datetime.fromisoformat(created) if created else LONG_AGO,
             leaving=bool(metadata.get("deletionTimestamp")),
-            copied=RESTORED_BY_VELERO in (metadata.get("labels") or {}),
+            copied=RESTORED_BY_VELERO in (metadata.get("labels") or {})
+            or MOVED_BY_OPERATOR in (metadata.get("annotations") or {}),
             place=(metadata["namespace"], cluster_under_restore(body)),
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
+            api_version=body.get("apiVersion") or RESTORES[0],
         )
+
+    @property
+    def kind(self) -> Kind:
+        """Its kind, in its group."""
+        return self.api_version, RESTORES[1]
 
     @property
     def cluster(self) -> str:
@@ -85,10 +100,10 @@ class CachedRestore(NamedTuple):
         if self.created != LONG_AGO:
             names["creationTimestamp"] = self.created.isoformat()
         document = {
-            "apiVersion": "openbao.org/v1alpha1",
+            "apiVersion": self.api_version,
             "kind": "OpenBaoRestore",
             "metadata": names | {"generation": self.generation},
-            "spec": msgspec.json.decode(self.spec),
+            "spec": with_plain_http(msgspec.json.decode(self.spec), "source", self.plain_http),
             "status": self.raw_status(),
         }
         try:
@@ -100,18 +115,22 @@ class CachedRestore(NamedTuple):
 class RestoreCache:
     """OpenBaoRestore objects by uid. Finished ones stay, so that a late event does not revive them."""
 
-    def __init__(self) -> None:
+    def __init__(self, plain_http: tuple[str, ...] = ()) -> None:
+        self._plain_http = plain_http
         self._restores: dict[str, CachedRestore] = {}
         #: cluster -> its unfinished restores, by uid
         self._unfinished: dict[Place, dict[str, UnfinishedRestore]] = {}
+        #: API version, namespace and name -> uid
+        self._uids: dict[tuple[str, str, str], str] = {}
 
     def take(self, body: Mapping[str, Any]) -> bool:
         """Store the object unless a newer version is cached; returns whether it was stored."""
-        new = CachedRestore.of(body)
+        new = CachedRestore.of(body)._replace(plain_http=self._plain_http)
         old = self._restores.get(new.uid)
         if old is not None and not is_newer(new.version, old.version):
             return False
         self._restores[new.uid] = new
+        self._uids[new.api_version, new.namespace, new.name] = new.uid
         if old is None or old.place != new.place:
             if old is not None:
                 self._end(old)
@@ -125,7 +144,15 @@ class RestoreCache:
         old = self._restores.pop(uid, None)
         if old is not None:
             self._end(old)
+            if self._uids.get(key := (old.api_version, old.namespace, old.name)) == uid:
+                del self._uids[key]
         return old
+
+    def repeats_another(self, restore: CachedRestore) -> bool:
+        """Whether the other group had a restore of this name first. At the same time, the older group has."""
+        keys = ((version, restore.namespace, restore.name) for version in API_VERSIONS)
+        named = [self._restores[self._uids[key]] for key in keys if key in self._uids]
+        return min(named, key=lambda each: each.created, default=restore).api_version != restore.api_version
 
     def get(self, uid: str) -> CachedRestore | None:
         """The restore of that uid."""

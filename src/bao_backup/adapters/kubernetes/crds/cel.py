@@ -27,6 +27,7 @@ from bao_backup.core.documents.schema.rules import (
     Rule,
     Same,
 )
+from bao_backup.core.documents.schema.spellings import spellings_of
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.values import Value
 
@@ -95,7 +96,8 @@ def _operand(struct: type[Value], condition: Condition) -> str:
 
 def _one_of(struct: type[Value], name: str, values: tuple[str, ...]) -> str:
     field = _fields(struct)[name]
-    texts = [f"'{value}'" for value in values]
+    is_choice = isinstance(field.kind, inspect.EnumType)
+    texts = [f"'{each}'" for value in values for each in (spellings_of(value) if is_choice else (value,))]
     is_one = f"self.{name} == {texts[0]}" if len(texts) == 1 else f"self.{name} in [{', '.join(texts)}]"
     if field.always_there:
         return is_one
@@ -133,6 +135,8 @@ def _text_at(struct: type[Value], path: str) -> str:
             tests.append(f"has({place})")
         if isinstance(field.kind, inspect.StructType):
             struct = _struct_of(field.kind)
+    if isinstance(field.kind, inspect.EnumType):
+        place += ".lowerAscii()"
     return f"({' && '.join(tests)} ? {place} : '')" if tests else place
 
 

@@ -34,6 +34,7 @@ def cluster_crd() -> dict[str, Any]:
     """The CRD `OpenBaoCluster`."""
     status = schema_of(ClusterStatus, of_status=True)
     status["properties"]["backup"] = schema_of(BackupStatus, of_status=True)
+    status["properties"]["conditions"] = status["properties"]["backup"]["properties"]["conditions"]
     columns = [
         _column("Phase", "string", ".status.phase"),
         _column("Schedule", "string", ".spec.backup.schedule"),
@@ -42,6 +43,9 @@ def cluster_crd() -> dict[str, Any]:
         # Not a date: kubectl shows no time in the future.
         _column("Next", "string", ".status.backup.nextScheduledBackup"),
         _column("Age", "date", ".metadata.creationTimestamp"),
+        # After the earlier columns, which scripts may read by position.
+        _column("Ready", "string", f"{_READY}.status"),
+        _column("Reason", "string", f"{_READY}.reason"),
         _column("Backup Ready", "string", _REASON, wide=True),
         _column("Last Key", "string", ".status.backup.lastBackupName", wide=True),
     ]
@@ -69,6 +73,7 @@ def to_yaml(crd: dict[str, Any]) -> str:
     )
 
 
+_READY = '.status.conditions[?(@.type=="Ready")]'
 _REASON = '.status.backup.conditions[?(@.type=="BackupReady")].reason'
 
 

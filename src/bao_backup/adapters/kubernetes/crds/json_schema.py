@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bao_backup.adapters.kubernetes.crds.crds import crds
+from bao_backup.core.documents.groups import API_VERSIONS
 
 Schema = dict[str, Any]
 
@@ -31,7 +32,7 @@ def _document(crd: Schema) -> Schema:
     schema["title"] = crd["spec"]["names"]["kind"]
     schema["required"] = ["apiVersion", "kind", "metadata", "spec"]
     schema["properties"] |= {
-        "apiVersion": {"const": f"{crd['spec']['group']}/{version['name']}"},
+        "apiVersion": {"enum": list(API_VERSIONS)},
         "kind": {"const": schema["title"]},
         "metadata": {"type": "object", "required": ["name"], "properties": {"name": {"type": "string"}}},
     }

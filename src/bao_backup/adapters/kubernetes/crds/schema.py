@@ -12,10 +12,13 @@ from typing import Any
 from msgspec import inspect
 
 from bao_backup.adapters.kubernetes.crds.cel import validation_of_part, validation_of_text
+from bao_backup.adapters.kubernetes.crds.schedules import calendar_validations
+from bao_backup.core.catalog.selection import KEY_TIME
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.documents.schema.checks import TextRule
+from bao_backup.core.documents.schema.spellings import SIZE_PATTERN, spellings_of
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.documents.upkeep import RestoreTestSpec
@@ -106,7 +109,7 @@ class _Walk:
         match kind:
             case inspect.Metadata(type=inner, extra_json_schema=described, extra=extra):
                 schema = self._kind(inner, wholly=wholly) | (described or {})
-                return _with_check(schema, extra or {})
+                return _as_size(schema) if (extra or {}).get("size") else _with_check(schema, extra or {})
             case inspect.UnionType(types=types):
                 inner = next(member for member in types if not isinstance(member, inspect.NoneType))
                 return self._kind(inner, wholly=wholly)
@@ -122,7 +125,7 @@ class _Walk:
                 bounds = {} if most is None else {"maxProperties": most}
                 return {"type": "object", **bounds, "additionalProperties": self._kind(item, wholly=wholly)}
             case _:
-                return _scalar(kind)
+                return _scalar(kind) if self._of_status else _with_spellings(_scalar(kind))
 
 
 #: A rule between two versions of a document, which only the API server sees.
@@ -167,6 +170,24 @@ def _scalar(kind: inspect.Type) -> Schema:
     raise InternalError("make a schema", f"{kind} has no schema")
 
 
+def _with_spellings(schema: Schema) -> Schema:
+    """The schema of a value that people write: with the other cases of a choice, and the time of a key."""
+    if "enum" in schema:
+        others = [other for each in schema["enum"] for other in spellings_of(each)[1:]]
+        return schema | {"enum": [*schema["enum"], *others]}
+    if schema.get("format") == "date-time":
+        usual = {name: value for name, value in schema.items() if name != "type"}
+        return {"type": "string", "anyOf": [usual, {"pattern": KEY_TIME}]}
+    return schema
+
+
+def _as_size(schema: Schema) -> Schema:
+    """The schema of a number of bytes, or a text with a unit. Only the reader checks the bounds of a text."""
+    rest = {name: value for name, value in schema.items() if name not in ("type", "format")}
+    either = [{"type": "integer"}, {"type": "string"}]
+    return {"x-kubernetes-int-or-string": True, "anyOf": either, "pattern": SIZE_PATTERN, **rest}
+
+
 def _given(**bounds: object) -> Schema:
     return {name: bound for name, bound in bounds.items() if bound is not None}
 
@@ -183,7 +204,11 @@ def _with_check(schema: Schema, extra: dict[str, Any]) -> Schema:
     if rule is None:
         return schema
     longest = {} if rule.max_length is None else {"maxLength": rule.max_length}
-    return schema | longest | {"x-kubernetes-validations": [validation_of_text(rule)]}
+    return (
+        schema
+        | longest
+        | {"x-kubernetes-validations": [validation_of_text(rule), *calendar_validations(rule)]}
+    )
 
 
 def _plain_default(field: inspect.Field) -> object:

@@ -27,7 +27,7 @@ class ReasonMeaning(Value, frozen=True, kw_only=True):
     hint: str
 
 
-#: docs/errors.md explains each.
+#: docs/reference/errors.md explains each.
 REASONS = {
     "ImageNotFound": ReasonMeaning(
         exit_code=1,

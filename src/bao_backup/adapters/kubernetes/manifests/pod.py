@@ -114,7 +114,7 @@ def _pod_security(options: JobOptions) -> Manifest:
 def _resources(work: JobWork) -> Manifest:
     """The existing operator's resources, with more processor, and more memory for large parts.
 
-    A snapshot of small entries takes 10 s of processor time a GiB (docs/benchmarks.md): with half a
+    Verifying takes seconds of CPU time for each GiB (docs/explanation/benchmarks.md): with half a
     processor the run, not the server, would be the slower side.
     """
     parts = max(each.target.part_size * (each.target.concurrency + 1) for each in work.targets)

@@ -14,6 +14,18 @@ from bao_backup.core.reconcile.backup.observed import RecordEvent
 LONGEST_MESSAGE = 1000
 
 
+def trigger_stays(cached: CachedCluster, why: str) -> RecordEvent:
+    """Tells that an accepted request could not be cleared."""
+    message = f"the request {cached.trigger[:100]!r} counts once, and its annotation stays"
+    return RecordEvent(reason="TriggerNotCleared", message=f"{message}: ask again with a new value ({why})")
+
+
+def twin_ignored(cached: CachedCluster) -> RecordEvent:
+    """Tells which of two documents with one name counts."""
+    message = f"this document of {cached.api_version} counts; the one of {cached.twin} is ignored"
+    return RecordEvent(reason="DocumentInBothGroups", message=message, warning=True)
+
+
 def event_of(kind: str, cached: CachedCluster | CachedRestore, event: RecordEvent, now: datetime) -> Json:
     """The event object about an object of this kind."""
     moment = now.strftime("%Y-%m-%dT%H:%M:%SZ")
@@ -22,7 +34,7 @@ def event_of(kind: str, cached: CachedCluster | CachedRestore, event: RecordEven
         "kind": "Event",
         "metadata": {"generateName": f"{cached.name[:50].rstrip('-.')}.", "namespace": cached.namespace},
         "involvedObject": {
-            "apiVersion": "openbao.org/v1alpha1",
+            "apiVersion": cached.api_version,
             "kind": kind,
             "namespace": cached.namespace,
             "name": cached.name,

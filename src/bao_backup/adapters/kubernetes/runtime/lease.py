@@ -7,10 +7,14 @@ may be wrong. Why not the library's own election: docs/decisions/0007-leader-ele
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 
 from bao_backup.adapters.kubernetes.api.client import LEASES, Json, KubernetesApi
+from bao_backup.adapters.kubernetes.api.names import FINDINGS, MANAGED_BY, MANAGED_NAMESPACES, OURS
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesError, KubernetesMissingError
+from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.published import encode_findings
 from bao_backup.ports import Clock
 
 #: The values of Kubernetes' own controllers, in seconds.
@@ -28,6 +32,8 @@ class Lease:
         name: its name.
         identity: of this replica; no two replicas may have the same.
         clock: for durations.
+        manages: the namespaces that the holder manages. Empty: all.
+        findings: the holder's findings about itself. Each renewal publishes them.
         retry_every: how often to try to take or renew the Lease, in seconds.
     """
 
@@ -39,6 +45,8 @@ class Lease:
         identity: str,
         clock: Clock,
         *,
+        manages: Sequence[str] = (),
+        findings: Callable[[], Sequence[Finding]] = tuple,
         retry_every: float = RETRY_EVERY,
     ) -> None:
         self._api = api
@@ -46,6 +54,8 @@ class Lease:
         self._name = name
         self._identity = identity
         self._clock = clock
+        self._manages = " ".join(manages)
+        self._findings = findings
         self._retry_every = retry_every
         #: Holder and renewal as last read, and when they last changed.
         self._seen: tuple[str, str] = ("", "")
@@ -80,12 +90,18 @@ class Lease:
     async def release(self) -> None:
         """Release the Lease, so that another replica takes over at once. After an error it expires."""
         try:
-            lease = await self._api.get(LEASES, self._namespace, self._name)
-            if (lease.get("spec") or {}).get("holderIdentity") == self._identity:
-                lease["spec"] |= {"holderIdentity": "", "renewTime": _moment(), "leaseDurationSeconds": 1}
-                await self._api.replace(LEASES, self._namespace, self._name, lease)
+            try:
+                await self._give_back()
+            except KubernetesConflictError:  # our last renewal was still on its way
+                await self._give_back()
         except KubernetesError as error:
             self.trouble = error
+
+    async def _give_back(self) -> None:
+        lease = await self._api.get(LEASES, self._namespace, self._name)
+        if (lease.get("spec") or {}).get("holderIdentity") == self._identity:
+            lease["spec"] |= {"holderIdentity": "", "renewTime": _moment(), "leaseDurationSeconds": 1}
+            await self._api.replace(LEASES, self._namespace, self._name, lease)
 
     async def _try(self) -> bool:
         """Take or renew the Lease; returns whether this replica has it now. An error is kept in `trouble`."""
@@ -117,7 +133,8 @@ class Lease:
         }
         if self.holder != self._identity:
             renewed |= {"acquireTime": _moment(), "leaseTransitions": spec.get("leaseTransitions", 0) + 1}
-        await self._api.replace(LEASES, self._namespace, self._name, lease | {"spec": spec | renewed})
+        lease |= {"metadata": self._marked(lease["metadata"]), "spec": spec | renewed}
+        await self._api.replace(LEASES, self._namespace, self._name, lease)
         self.holder = self._identity
         return True
 
@@ -128,12 +145,20 @@ class Lease:
         duration = spec.get("leaseDurationSeconds") or DURATION
         return self._clock.monotonic() - self._seen_at > float(duration)
 
+    def _marked(self, metadata: Json) -> Json:
+        """The metadata with what `status` and `health` read."""
+        notes = {MANAGED_NAMESPACES: self._manages, FINDINGS: encode_findings(self._findings())}
+        return metadata | {
+            "labels": (metadata.get("labels") or {}) | {MANAGED_BY: OURS},
+            "annotations": (metadata.get("annotations") or {}) | notes,
+        }
+
     def _new(self) -> Json:
         moment = _moment()
         return {
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",
-            "metadata": {"name": self._name, "namespace": self._namespace},
+            "metadata": self._marked({"name": self._name, "namespace": self._namespace}),
             "spec": {
                 "holderIdentity": self._identity,
                 "leaseDurationSeconds": DURATION,

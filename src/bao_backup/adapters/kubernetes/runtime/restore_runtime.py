@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.kubernetes.api.client import EVENTS, RESTORES, Json, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.api.status_patch import restore_lacks, restore_patch
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_forgotten, is_watched, restore_uid
@@ -80,8 +80,8 @@ class KubernetesRestores:
         self._refused: dict[str, Run] = {}
         #: uids of restores whose transient start failure was reported
         self._reported_failures: set[str] = set()
-        #: Fields of the status that the installed CRD does not have, and their values.
-        self._lacking: frozenset[str] = frozenset()
+        #: Fields of the status that the installed CRD of each API version does not have, and their values.
+        self._lacking: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
         self._desired: dict[str, RestoreStatus] = {}
         #: Namespace and name of a cluster -> counts of its finished restores
         self.counted: defaultdict[Place, RestoreCounts] = defaultdict(RestoreCounts)
@@ -95,14 +95,16 @@ class KubernetesRestores:
         status = self._read_status(cached)
         cluster, cluster_version = None, ""
         read: tuple[OpenBaoCluster | None, tuple[Problem, ...]] = (None, ())
-        of = self._cache.named(cached.namespace, cached.cluster)
+        # Lock and Job have the restore's name: one that repeats another must not touch them.
+        repeats = self._cache.repeats_another(cached)
+        of = None if repeats else self._cache.named(cached.namespace, cached.cluster)
         if of is not None:
             cluster, cluster_version = await self._clusters.observe(of.uid)
             if document is not None:
                 read = of.read_for_restore(document)
         job = self._job(cached)
         run, other = self._refused.get(uid), None
-        if job is None and status.phase is RestorePhase.RUNNING:
+        if job is None and not repeats and status.phase is RestorePhase.RUNNING:
             # Read the Job before it counts as lost: the list of Jobs may be older than the restore's last
             # event.
             await self._runs.find(cached.namespace, restore_run_name(cached.name))
@@ -124,7 +126,7 @@ class KubernetesRestores:
             status=status,
             created=cached.created,
             leaving=cached.leaving,
-            copied=cached.copied,
+            copied=cached.copied or repeats,
             cluster=cluster,
             cluster_document=read[0],
             cluster_problems=read[1],
@@ -138,12 +140,12 @@ class KubernetesRestores:
         if cached is None or versions.restore != cached.version:
             return False
         self._desired[uid] = status
-        change = restore_patch(cached.raw_status(), status, self._lacking)
+        change = restore_patch(cached.raw_status(), status, self._lacking[cached.api_version])
         if not change:
             return True
         body = {"metadata": {"resourceVersion": cached.version}, "status": change}
         try:
-            answer = await self._api.patch(RESTORES, cached.namespace, cached.name, body, part="status")
+            answer = await self._api.patch(cached.kind, cached.namespace, cached.name, body, part="status")
         except KubernetesMissingError:
             self._cache.drop_restore({"metadata": {"uid": uid}})
             return False
@@ -152,7 +154,7 @@ class KubernetesRestores:
             return False
         self.counted[cached.namespace, cached.cluster].see(cached.read_status().phase, status)
         self._cache.store_restore(answer, by_us=True)
-        self._lacking |= restore_lacks(answer.get("status") or {}, status)
+        self._lacking[cached.api_version] |= restore_lacks(answer.get("status") or {}, status)
         return True
 
     async def save_lock(self, uid: str, versions: RestoreVersions, lock: OperationLock | None) -> bool:
@@ -226,6 +228,8 @@ class KubernetesRestores:
 
     def _job(self, cached: CachedRestore) -> Json | None:
         """The Job with the name of the restore's run, of any manager."""
+        if self._cache.repeats_another(cached):
+            return None
         return self._cache.jobs.named(cached.namespace, restore_run_name(cached.name))
 
     def _refuse(self, uid: str, run: StartRestore, error: BaoBackupError) -> None:
@@ -247,16 +251,17 @@ class KubernetesRestores:
     def _read_status(self, cached: CachedRestore) -> RestoreStatus:
         """The status, completed by the fields that the installed CRD does not have."""
         status, desired = cached.read_status(), self._desired.get(cached.uid)
-        if desired is None or not self._lacking or desired.phase is not status.phase:
+        lacking = self._lacking[cached.api_version]
+        if desired is None or not lacking or desired.phase is not status.phase:
             return status
         fields = {name: getattr(desired, name) for name in desired.__struct_fields__}
         names = dict(zip(desired.__struct_encode_fields__, desired.__struct_fields__, strict=True))
-        return replace(status, **{names[each]: fields[names[each]] for each in self._lacking})
+        return replace(status, **{names[each]: fields[names[each]] for each in lacking})
 
     async def _refresh(self, cached: CachedRestore) -> None:
         """Read an object that was changed meanwhile: its watch event may be late."""
         try:
-            body = await self._api.get(RESTORES, cached.namespace, cached.name)
+            body = await self._api.get(cached.kind, cached.namespace, cached.name)
         except KubernetesMissingError:
             self._cache.drop_restore({"metadata": {"uid": cached.uid}})
         else:

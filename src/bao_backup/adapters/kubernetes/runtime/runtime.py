@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import datetime
+from functools import lru_cache, partial
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
+from bao_backup.adapters.kubernetes.cache.cluster import DECODED, CachedCluster
 from bao_backup.adapters.kubernetes.cache.jobs import (
     backs_up,
     cluster_uid,
@@ -21,13 +22,14 @@ from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_held
 from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
 from bao_backup.adapters.kubernetes.runtime.cluster_writes import ClusterWrites
-from bao_backup.adapters.kubernetes.runtime.events import event_of
+from bao_backup.adapters.kubernetes.runtime.events import event_of, trigger_stays
 from bao_backup.adapters.kubernetes.runtime.jobs import JobRuns
+from bao_backup.adapters.kubernetes.runtime.refusals import Refusals
 from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
 from bao_backup.core.admission.violations import cluster_violations
 from bao_backup.core.catalog.names import task_of_run
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.status import BackupStatus, OperationLock, StartRun
+from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock, StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.errors.kubernetes import (
@@ -38,6 +40,8 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesRefusedError,
     KubernetesTerminatingError,
 )
+from bao_backup.core.health.cluster import assess
+from bao_backup.core.health.ready import ready_condition
 from bao_backup.core.reconcile.backup.concurrency_limit import ConcurrencyLimit
 from bao_backup.core.reconcile.backup.observed import (
     Blocked,
@@ -82,13 +86,15 @@ class KubernetesRuntime:
         self._api = api
         self._clock = clock
         self._options = options
+        self._read_allowed = lru_cache(maxsize=DECODED)(partial(_read_allowed, options))
         self._report = report
         self._changed = changed
         self._gone = gone
         self._limit = ConcurrencyLimit(most_runs)
-        self.cache = ObjectCache(changed, self._cluster_gone)
+        self.cache = ObjectCache(changed, self._cluster_gone, options.allowlist.plain_http)
         self.runs = JobRuns(api, self.cache, clock)
-        self._writes = ClusterWrites(api, self.cache)
+        self.writes = ClusterWrites(api, self.cache, clock)
+        self.refusals = Refusals(clock)
         #: cluster's uid -> its runs that the API server refused to create
         self._refused: dict[str, dict[str, Run]] = {}
         #: cluster's uid -> why its run could not be created the last time
@@ -142,6 +148,8 @@ class KubernetesRuntime:
                 *(run for run in refused if task_of_run(run.name) is not None),
             ),
             trigger=cached.trigger,
+            second_trigger=cached.second_trigger,
+            trigger_stays=self.writes.trigger_stays(cached),
             room=self._limit.admits(uid),
             terminating=uid in self._terminating,
             start_error=self._start_errors.get(uid),
@@ -153,19 +161,26 @@ class KubernetesRuntime:
 
     async def save(self, uid: str, version: str, status: BackupStatus, lock: OperationLock | None) -> bool:
         cached = self.cache.cluster(uid)
-        if version != cached.version or not self._limit.update(uid, status):
+        if uid not in self.cache.clusters or version != cached.version or not self._limit.update(uid, status):
             return False
         try:
-            await self._writes.status(cached, status, lock)
+            await self.writes.status(cached, status, lock, self.ready_of(cached, status)[0])
         except KubernetesMissingError:
-            self._writes.forget(uid)
+            self.writes.forget(uid)
             return False
         except KubernetesError as error:
             self._limit.update(uid, cached.read_status())
             if not isinstance(error, KubernetesConflictError):
+                first = uid not in self.refusals
+                self.refusals.refused(uid, error)
+                if first and not error.transient:
+                    await self.record_event(
+                        uid, RecordEvent(reason=error.reason, message=error.message, warning=True)
+                    )
                 raise
-            await self._writes.refresh(cached)
+            await self.writes.refresh(cached)
             return False
+        self.refusals.written(uid)
         self.start_waiting()
         return True
 
@@ -223,12 +238,12 @@ class KubernetesRuntime:
         if cached is None or version != cached.version:
             return False
         try:
-            await self._writes.lock(cached, lock)
+            await self.writes.lock(cached, lock)
         except KubernetesMissingError:
-            self._writes.forget(uid)
+            self.writes.forget(uid)
             return False
         except KubernetesConflictError:
-            await self._writes.refresh(cached)
+            await self.writes.refresh(cached)
             return False
         self._changed(uid)
         return True
@@ -238,9 +253,10 @@ class KubernetesRuntime:
         if cached.trigger != request.value:
             return
         try:
-            await self._writes.clear_trigger(cached)
+            if (refusal := await self.writes.clear_trigger(cached)) is not None:
+                await self.record_event(uid, trigger_stays(cached, refusal.why))
         except KubernetesConflictError:
-            await self._writes.refresh(cached)  # the next round finds out whether the cluster still exists
+            await self.writes.refresh(cached)  # the next round finds out whether the cluster still exists
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:
         cached = self.cache.cluster(uid)
@@ -257,9 +273,15 @@ class KubernetesRuntime:
 
     def read_document(self, cached: CachedCluster) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         """The document, or its problems, including fields that the installer does not allow."""
-        document, problems = cached.read_document()
-        refused = cluster_violations(document, self._options.allowlist) if document else ()
-        return (None, refused) if refused else (document, problems)
+        return self._read_allowed(cached)
+
+    def ready_of(
+        self, cached: CachedCluster, status: BackupStatus
+    ) -> tuple[Condition | None, datetime | None]:
+        """The condition `Ready` for this status, and when it changes by time alone."""
+        (document, problems), now = self.read_document(cached), self._clock.now()
+        result = assess(document, status, now, problems=problems)
+        return ready_condition(result.findings, status, now), result.changes_at
 
     def _ignored(self, document: OpenBaoCluster | None) -> tuple[str, ...]:
         """Fields that have no effect, since the installer does not allow them."""
@@ -296,9 +318,19 @@ class KubernetesRuntime:
 
     def _cluster_gone(self, uid: str) -> None:
         self._refused.pop(uid, None)
+        self.refusals.forget(uid)
+        self.writes.cluster_gone(uid)
         self._limit.remove(uid)
         self._start_errors.pop(uid, None)
         self._terminating.discard(uid)
         self.counted.pop(uid, None)
         self.runs.forget_cluster(uid)
         self._gone(uid)
+
+
+def _read_allowed(
+    options: JobOptions, cached: CachedCluster
+) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
+    document, problems = cached.read_document()
+    refused = cluster_violations(document, options.allowlist) if document else ()
+    return (None, refused) if refused else (document, problems)

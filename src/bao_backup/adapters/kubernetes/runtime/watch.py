@@ -1,7 +1,7 @@
 """Watches clusters, restores and Jobs with kopf, in all namespaces or in named ones.
 
-kopf writes nothing: no finalizers, no timers, no events of its own. It watches the kinds that exist when it
-starts.
+kopf writes nothing: no finalizers, no timers, no events of its own. It watches the kinds that were listed
+before it starts.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from typing import Any
 import kopf
 from kubernetes_asyncio.client import Configuration
 
+from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS
 from bao_backup.adapters.kubernetes.cache.jobs import SELECTOR
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.kubernetes import KubernetesMissingError
 
-GROUP = ("openbao.org", "v1alpha1")
 #: A watch is opened again after this number of seconds: a proxy may have cut it silently.
 WATCH_SECONDS = 300
 #: A watch without any event for this number of seconds is dead: bookmarks come every minute.
@@ -101,6 +101,13 @@ def handlers_for(
             listed.add(uid)
         return body, event["type"] == "DELETED"
 
+    def is_news(event: Mapping[str, Any], **_: Any) -> bool:
+        """Skip the clusters that the manager has just listed itself: each call of a handler is slow."""
+        if event["type"] is None and cache.has_version(event["object"]):
+            see(event)
+            return False
+        return True
+
     async def see_cluster(event: Mapping[str, Any], **_: Any) -> None:
         body, gone = see(event)
         (cache.drop_cluster if gone else cache.store_cluster)(body)
@@ -114,8 +121,11 @@ def handlers_for(
         (cache.drop_job if gone else cache.store_job)(body)
 
     kopf.on.login(registry=registry)(log_in)
-    kopf.on.event(*GROUP, "openbaoclusters", registry=registry)(see_cluster)
-    kopf.on.event(*GROUP, "openbaorestores", registry=registry)(see_restore)
+    for kind in sorted(cache.kinds):
+        group, version = kind[0].split("/")
+        handler = see_cluster if kind in CLUSTER_KINDS else see_restore
+        name = f"{kind[1]}.{group}"
+        kopf.on.event(group, version, kind[1], id=name, when=is_news, registry=registry)(handler)
     kopf.on.event("batch", "v1", "jobs", registry=registry)(see_job)
     return registry
 

@@ -75,6 +75,7 @@ def _follow(current: Round, check: CheckAttempt) -> None:
 
 def _record(current: Round, result: Result) -> None:
     if result.succeeded:
+        current.change(expiries=result.expiries)
         current.set_condition(CONDITION, "True", "ConfigurationProven", result.message)
         current.report("ConfigurationProven", result.message)
         return

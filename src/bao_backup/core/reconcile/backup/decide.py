@@ -21,7 +21,14 @@ from bao_backup.core.reconcile.backup.document_status import (
     report_valid_again,
     warn_of_connections,
 )
-from bao_backup.core.reconcile.backup.due_run import DueRun, due_run, requested_run, schedule_stopped
+from bao_backup.core.reconcile.backup.due_run import (
+    DueRun,
+    accepted_requests,
+    due_run,
+    is_accepted,
+    requested_run,
+    schedule_stopped,
+)
 from bao_backup.core.reconcile.backup.missed_slots import follow_schedule, mark_handled, record_missed
 from bao_backup.core.reconcile.backup.observed import (
     BackupDecision,
@@ -38,6 +45,7 @@ from bao_backup.core.reconcile.backup.preflight import HEALTH_UNKNOWN, describe_
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_ended import settle_runs
 from bao_backup.core.reconcile.backup.upkeep import settle_upkeep
+from bao_backup.core.run.request import kind_of_trigger
 
 #: How soon to try a blocked slot again, when nothing happens before; and how soon to see whether a run
 #: that was started exists.
@@ -118,7 +126,7 @@ def _try_to_start(current: Round, due: DueRun) -> datetime | None:
         current.act(ProbeHealth())
         return None
     old, slot = current.status.waiting, due.slot
-    if old is not None and old.trigger is due.trigger is Trigger.MANUAL:
+    if old is not None and old.trigger is due.trigger is not Trigger.SCHEDULED:
         slot = old.slot  # a request has no time of its own before it is accepted
     current.wait(slot, due.trigger, blocked)
     again = current.now + REQUEUE_AFTER
@@ -130,11 +138,10 @@ def _start(current: Round, due: DueRun) -> None:
     if document is None or document.spec.backup is None:
         raise InternalError(f"start a run of {name}", "its document is not valid, or asks for no backups")
     prefix = cluster_prefix(document.spec.backup.target.path_prefix, current.observed.namespace, name)
+    digits = short_id(current.observed.uid + current.observed.secret, due.slot, due.number)
     attempt = Attempt(
         name=run_name(name, due.slot, due.number),
-        key=backup_key(
-            prefix, due.slot, short_id(current.observed.uid + current.observed.secret, due.slot, due.number)
-        ),
+        key=backup_key(prefix, due.slot, digits, kind_of_trigger(due.trigger)),
         slot=due.slot,
         trigger=due.trigger,
         number=due.number,
@@ -153,7 +160,8 @@ def _start(current: Round, due: DueRun) -> None:
         last_attempt_time=current.now,
     )
     if due.request:
-        current.change(accepted_trigger=due.request, last_handled_manual_trigger=due.request)
+        accepted = accepted_requests(current, due.request)
+        current.change(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
         current.report("BackupManualTriggerAccepted", f"requested by {due.request!r}")
         current.act(ClearTrigger(value=due.request))
     if due.trigger is Trigger.SCHEDULED:
@@ -167,11 +175,10 @@ def _start(current: Round, due: DueRun) -> None:
 
 def _settle_request(current: Round) -> None:
     """Clear an accepted request; once it is cleared, the same value may be requested again."""
-    accepted, requested = current.status.accepted_trigger, current.observed.trigger
-    if accepted and requested == accepted:
-        current.act(ClearTrigger(value=requested))
-    elif accepted:
-        current.change(accepted_trigger="")
+    if current.status.accepted_trigger:
+        current.change(accepted_trigger=accepted_requests(current))
+    if is_accepted(current, current.observed.trigger) and not current.observed.trigger_stays:
+        current.act(ClearTrigger(value=current.observed.trigger))
 
 
 def _refuse_requests(current: Round) -> None:
@@ -181,7 +188,7 @@ def _refuse_requests(current: Round) -> None:
         problems = describe_problems(current.observed.problems)
         current.set_condition("BackupReady", "False", "InvalidDocument", problems)
     else:
-        current.change(schedule=None)
+        current.change(schedule=None, first_seen=None)
     request = requested_run(current)
     if request is None:
         current.change(waiting=None)

@@ -42,6 +42,13 @@ def _judge(observed: Observed) -> tuple[bool, str, str]:
         kept = "; the last valid one stays in force" if observed.document is not None else ""
         return False, "InvalidDocument", describe_problems(observed.problems) + kept
     ignored = (*observed.document.ignored, *observed.not_allowed) if observed.document is not None else ()
+    if observed.document is not None and observed.document.warnings:
+        also = f"; without effect here: {', '.join(ignored)}" if ignored else ""
+        return (
+            True,
+            "ProbableMistake",
+            f"the document is valid, but {describe_problems(observed.document.warnings)}{also}",
+        )
     if ignored:
         return True, "FieldIgnored", f"the document is valid; without effect here: {', '.join(ignored)}"
     return True, "Valid", "the document is valid"

@@ -11,6 +11,7 @@ from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.observed import Observed
 from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.run.request import trigger_of_request
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value
 
@@ -75,7 +76,8 @@ def newest_slot(schedule: Schedule, status: BackupStatus, now: datetime) -> date
 def requested_run(current: Round) -> DueRun | None:
     """The manual run that somebody requests, unless that request is accepted already."""
     observed = current.observed
-    if not observed.trigger or observed.trigger == current.status.accepted_trigger:
+    request = next((each for each in _requests(current) if not is_accepted(current, each)), "")
+    if not request:
         return None
     moment = current.now.replace(microsecond=0)
     document = observed.document
@@ -85,10 +87,24 @@ def requested_run(current: Round) -> DueRun | None:
         moment += _SECOND if is_slot else timedelta()
     return DueRun(
         slot=moment,
-        trigger=Trigger.MANUAL,
+        trigger=trigger_of_request(request),
         number=_first_free_number(current, moment),
-        request=observed.trigger,
+        request=request,
     )
+
+
+def accepted_requests(current: Round, new: str = "") -> str:
+    """The value of `acceptedTrigger`: the accepted requests that are still there, one on each line."""
+    return "\n".join(each for each in _requests(current) if each == new or is_accepted(current, each))
+
+
+def is_accepted(current: Round, request: str) -> bool:
+    """Whether `acceptedTrigger` has this request, which may have several lines itself."""
+    return bool(request) and f"\n{request}\n" in f"\n{current.status.accepted_trigger}\n"
+
+
+def _requests(current: Round) -> list[str]:
+    return [each for each in (current.observed.trigger, current.observed.second_trigger) if each]
 
 
 def due_run(current: Round, schedule: Schedule) -> DueRun | None:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.history import PastSlot, SlotState
 from bao_backup.core.documents.status import ObservedSchedule
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.due_run import (
@@ -29,6 +30,8 @@ def follow_schedule(current: Round, backup: BackupSpec) -> None:
 
     A slot that is open when the schedule changes is missed.
     """
+    if current.status.first_seen is None or current.status.first_seen > current.now:
+        current.change(first_seen=current.now.replace(microsecond=0))
     stopped = schedule_stopped(current.observed)
     _set_suspended(current, stopped=stopped)
     if stopped:
@@ -83,7 +86,7 @@ def _miss(current: Round, schedule: Schedule, slot: datetime, reason: str, why: 
     since = handled_until(current.status) or slot
     count = schedule.count_between(since, slot, MOST_COUNTED)
     waiting, ready = current.status.waiting, current.status.condition("BackupReady")
-    if waiting is not None and (waiting.slot == slot or waiting.trigger is Trigger.MANUAL):
+    if waiting is not None and (waiting.slot == slot or waiting.trigger is not Trigger.SCHEDULED):
         reason, why = waiting.reason, waiting.message
     elif ready is not None and ready.reason == "InvalidDocument":
         reason, why = ready.reason, ready.message
@@ -92,7 +95,7 @@ def _miss(current: Round, schedule: Schedule, slot: datetime, reason: str, why: 
         more = " or more" if count == MOST_COUNTED else ""
         which = f"{count}{more} slots from {_time(schedule.next_after(since))} to {_time(slot)} were missed"
     message = f"{which}: {why}"
-    record_failure(current, reason, message, slots=count)
+    record_failure(current, PastSlot(slot, SlotState.MISSED, count), reason, message, slots=count)
     mark_handled(current, slot)
     current.change(waiting=None)
     current.report("BackupMissed", message, warning=True)

@@ -91,6 +91,10 @@ class Observed(Value, frozen=True, kw_only=True):
     task_runs: tuple[Run, ...] = ()
     #: The value of a request for a manual run; empty when there is none.
     trigger: str = ""
+    #: Whether the runtime cannot clear that request. It counts once, and only a new value asks again.
+    trigger_stays: bool = False
+    #: The request in the other group's annotation. It counts even while `trigger` stays.
+    second_trigger: str = ""
     #: Whether the runtime can probe the server; `health` is None until it did.
     can_probe_health: bool = False
     health: Health | None = None

@@ -8,6 +8,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import LOCK_HOLDER
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
+from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 
 #: The reason of a slot that waits for the manager's limit on runs at once.
 TOO_MANY_RUNS = "TooManyRuns"
@@ -22,7 +23,9 @@ def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
     """
     return (
         _configured(observed, trigger)
+        or restore_hold(observed.document)
         or _healthy(observed)
+        or operation_in_status(observed.document)
         or _stable(observed)
         or _exclusive(observed)
         or _server_ready(observed)
@@ -58,10 +61,6 @@ def _healthy(observed: Observed) -> Blocked | None:
 
 
 def _stable(observed: Observed) -> Blocked | None:
-    if observed.document and observed.document.status.upgrade is not None:
-        return Blocked(reason="UpgradeInProgress", message="status.upgrade is set: an upgrade is in progress")
-    if observed.document and observed.document.status.restore is not None:
-        return Blocked(reason="RestoreInProgress", message="status.restore is set: a restore is in progress")
     if observed.restore:
         return Blocked(
             reason="RestoreInProgress", message=f"the OpenBaoRestore {observed.restore} is not finished"

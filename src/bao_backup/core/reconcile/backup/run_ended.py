@@ -7,10 +7,12 @@ from datetime import timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.history import PastSlot, SlotState
 from bao_backup.core.documents.status import LOCK_HOLDER, Attempt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.due_run import deadline_of_slot, give_up_at, schedule_stopped
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
+from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result
@@ -102,15 +104,17 @@ def _blocked_since(observed: Observed, attempt: Attempt) -> tuple[str, str] | No
         return "Suspended", "spec.backup.suspend is true"
     if lock is not None and lock.holder != LOCK_HOLDER:
         return "OperationLocked", f"{lock.holder} holds the operation lock for {lock.operation}"
-    restoring = observed.restore or observed.unfinished_restore_run
-    if restoring or (document is not None and document.status.restore is not None):
+    if observed.restore or observed.unfinished_restore_run:
         return "RestoreInProgress", "a restore is in progress"
+    if blocked := restore_hold(document) or operation_in_status(document):
+        return blocked.reason, blocked.message
     return None
 
 
 def _fail(current: Round, attempt: Attempt, reason: str, message: str) -> None:
     current.change(attempt=replace(attempt, settled=True))
-    record_failure(current, reason, message, slots=not attempt.counted)
+    failed = PastSlot(attempt.slot, SlotState.FAILED)
+    record_failure(current, failed, reason, message, slots=not attempt.counted)
     current.report("BackupFailed", f"{reason}: {message}", warning=True)
 
 

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import KeysState
-from bao_backup.core.documents.status import Attempt, SuccessfulBackup
+from bao_backup.core.documents.history import PastSlot, SlotState, with_slot
+from bao_backup.core.documents.status import Attempt, LatestSnapshot, SuccessfulBackup
 from bao_backup.core.reconcile.backup.observed import Run
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.schedule.duration import format_duration
+from bao_backup.core.schedule.expiry import after_run
 from bao_backup.core.text import duration_in_words, size_in_words
 
 FIRST_RETRY = timedelta(minutes=1)
 LONGEST_RETRY = timedelta(minutes=15)
+#: The OpenBao operator's limit for `latestSnapshot.size`.
+LARGEST_SNAPSHOT = 8 * 2**30
 
 
 def retry_delay(number: int) -> timedelta:
@@ -27,6 +32,7 @@ def retry_delay(number: int) -> timedelta:
 def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     """Record a run that stored a proven backup."""
     duration = format_duration(result.finished - result.started)
+    done = PastSlot(attempt.slot, SlotState.DONE, size=result.size, duration=result.finished - result.started)
     deferred, before = current.status.deferred, current.status.last_successful_backup
     current.change(
         attempt=replace(attempt, settled=True),
@@ -38,7 +44,10 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
         last_backup_name=result.key,
         last_attempt_time=result.started,
         consecutive_failures=0,
+        history=with_slot(current.status.history, done),
+        expiries=after_run(current.status.expiries, result.expiries, result.finished),
         successful_backups=current.status.successful_backups + 1,
+        latest_snapshot=_latest_snapshot(result),
         last_successful_backup=SuccessfulBackup(
             time=result.finished,
             key=result.key,
@@ -57,6 +66,24 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     _record_keys(current, result)
     _record_inventory(current, result)
     _record_retention(current, result, before)
+
+
+def _latest_snapshot(result: Result) -> LatestSnapshot | None:
+    """None unless it fits the OpenBao operator's schema: the API server would refuse the whole status."""
+    fits = (
+        re.fullmatch("[0-9a-f]{64}", result.sha256)
+        and 0 < len(result.cluster_id) <= 128
+        and 0 < len(result.server_version) <= 64
+        and 0 < result.size <= LARGEST_SNAPSHOT
+    )
+    if not fits:
+        return None
+    return LatestSnapshot(
+        digest=f"sha256:{result.sha256}",
+        cluster_id=result.cluster_id,
+        version=result.server_version,
+        size=result.size,
+    )
 
 
 #: State of the keys -> status and reason of the condition, and what it means.
@@ -91,7 +118,7 @@ def _record_inventory(current: Round, result: Result) -> None:
         current.remove_condition("InventoryDropped")
         return
     message = (
-        f"{result.shrunk} holds far less than the backup before it; retention drops no older backup: "
+        f"{result.shrunk} has shrunk; retention drops no older backup: "
         "look at it with bao-backup diff, then bao-backup accept"
     )
     current.set_condition("InventoryDropped", "True", "InventoryDropped", message, since=result.finished)
@@ -148,18 +175,20 @@ def record_failed_run(current: Round, attempt: Attempt, run: Run, give_up_at: da
         attempt=replace(attempt, counted=True, retry_at=retry_at if again else None, settled=not again),
         last_attempt_time=result.started if result else attempt.accepted,
     )
-    record_failure(current, reason, message, slots=not attempt.counted, since=ended)
+    failed = PastSlot(attempt.slot, SlotState.FAILED)
+    record_failure(current, failed, reason, message, slots=not attempt.counted, since=ended)
     outlook = f"; tried again at {retry_at:%H:%M:%S} UTC" if again else ""
     current.report("BackupFailed", f"{reason}: {message}{outlook}", warning=True)
 
 
 def record_failure(
-    current: Round, reason: str, message: str, *, slots: int, since: datetime | None = None
+    current: Round, past: PastSlot, reason: str, message: str, *, slots: int, since: datetime | None = None
 ) -> None:
     """Record a failure in the status.
 
     Args:
         current: the round.
+        past: the slot, for the history.
         reason: for machines.
         message: for people.
         slots: how many slots have failed by it that were not counted yet.
@@ -168,6 +197,7 @@ def record_failure(
     moment = since or current.now
     current.change(
         consecutive_failures=current.status.consecutive_failures + slots,
+        history=with_slot(current.status.history, past),
         last_failure_reason=reason,
         last_failure_message=message,
         last_failure_time=moment,

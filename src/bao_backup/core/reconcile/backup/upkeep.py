@@ -1,11 +1,12 @@
 """Scheduled work beside the backups: when it starts, and what its end means.
 
-Each kind is a row of `UPKEEP`. Its runs hold no lock and block no backup. To add a kind:
+Each kind is a row of `UPKEEP`. Its runs hold no lock and block no backup. A cluster has one of them at a
+time. To add a kind:
 
 1. `spec.backup.<field>`: a part with the properties of `UpkeepSpec` (`core.documents.backup`), and a field
    `<field>: UpkeepStatus` in `BackupStatus`.
-2. `core.catalog.names.Task`: its name, and `core.run.tasks`: the command that carries it out. The command
-   writes a `Result` into the file of `--result`.
+2. `core.catalog.names.Task`: its name, and `core.run.tasks`: the command that carries it out, a row of
+   `executor.tasks.table`.
 3. A row in `UPKEEP`.
 
 The managers, the metrics, the condition, the events and the CRD follow.
@@ -25,6 +26,7 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import ActiveUpkeep, FinishedUpkeep, ObservedSchedule, UpkeepStatus
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
+from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
@@ -117,26 +119,44 @@ def settle_upkeep(current: Round) -> list[datetime]:
 
     While no valid document is in force, runs are followed and none starts.
     """
-    wakes = [_settle(current, kind) for kind in UPKEEP]
+    for kind in UPKEEP:
+        _settle_end(current, kind)
+    # One runs at a time. The kind that ran longest ago comes first, so that a frequent one keeps none out.
+    in_turn = sorted(UPKEEP, key=lambda kind: _last_end(_status_of(current, kind)))
+    wakes = [_settle_start(current, kind) for kind in in_turn]
     return [wake for wake in wakes if wake is not None]
 
 
-def _settle(current: Round, kind: Upkeep) -> datetime | None:
-    status: UpkeepStatus | None = getattr(current.status, kind.field)
+def _status_of(current: Round, kind: Upkeep) -> UpkeepStatus:
+    return getattr(current.status, kind.field) or UpkeepStatus()
+
+
+def _spec_of(current: Round, kind: Upkeep) -> UpkeepSpec | None:
     document = current.document
-    spec = kind.spec(document.spec.backup) if document and document.spec.backup else None
-    if document is not None and spec is None:
-        if status is not None:
+    return kind.spec(document.spec.backup) if document and document.spec.backup else None
+
+
+def _last_end(status: UpkeepStatus) -> float:
+    return status.last.finished_at.timestamp() if status.last and status.last.finished_at else 0.0
+
+
+def _settle_end(current: Round, kind: Upkeep) -> None:
+    status = _status_of(current, kind)
+    if current.document is not None and _spec_of(current, kind) is None:
+        if getattr(current.status, kind.field) is not None:
             current.change(**{kind.field: None})
             current.remove_condition(kind.condition)
+    elif status.active is not None:
+        followed = _follow(current, kind, status, status.active)
+        current.change(**{kind.field: followed})
+
+
+def _settle_start(current: Round, kind: Upkeep) -> datetime | None:
+    document, spec = current.document, _spec_of(current, kind)
+    if document is None or spec is None:
         return None
-    status = status or UpkeepStatus()
-    if status.active is not None:
-        status = _follow(current, kind, status, status.active)
-    wake = None
-    if document is not None and spec is not None:
-        status, wake = _start_if_due(current, kind, status, document, spec)
-        wake = _expire(current, kind, status, _valid_until(status, document, spec), wake)
+    status, wake = _start_if_due(current, kind, _status_of(current, kind), document, spec)
+    wake = _expire(current, kind, status, _valid_until(status, document, spec), wake)
     if status != UpkeepStatus():
         current.change(**{kind.field: status})
     return wake
@@ -160,9 +180,9 @@ def _start_if_due(
         slot, wake = schedule.latest_between(since, now), schedule.next_after(now)
     if slot is None or status.active is not None:
         return status, wake
-    if document.spec.paused or observed.stopping or observed.terminating:
+    if document.spec.paused or restore_hold(document) or observed.stopping or observed.terminating:
         return status, wake
-    if not observed.upkeep_room:
+    if not observed.upkeep_room or any(_status_of(current, each).active for each in UPKEEP):
         return status, now + REQUEUE_AFTER
     name = task_run_name(kind.task, observed.name, slot)
     current.act(StartTask(name=name, earlier=current.known_backup))
@@ -236,6 +256,9 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
     if result.succeeded:
         current.set_condition(kind.condition, "True", result.reason, result.message, since=result.finished)
         current.report(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
+        if kind.task is Task.DRILL:
+            seconds = result.recovery_seconds
+            current.change(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
         return replace(status, last_success_time=result.finished)
     # An interrupted run says nothing about the backups: the previous result stays valid.
     if result.exit_code != InterruptedRunError.exit_code:

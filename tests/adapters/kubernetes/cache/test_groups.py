@@ -1,0 +1,94 @@
+"""Documents of both API groups: which are listed, and which of two with one name counts."""
+
+from __future__ import annotations
+
+import pytest
+from tests.adapters.kubernetes.api.in_memory import ApiInMemory, with_api
+from tests.adapters.kubernetes.cache.updates import Told
+from tests.harness.kubernetes.api_rules import failure
+
+from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS
+from bao_backup.adapters.kubernetes.cache.reading import list_clusters, served_groups
+from bao_backup.core.documents.groups import API_VERSIONS
+
+OLD, NEW = API_VERSIONS
+RUNNING = {"phase": "Running"}
+LOCKED = RUNNING | {"operationLock": {"operation": "Backup", "holder": "openbaocluster/backup"}}
+
+
+def document(group, version=1, *, backup=True, status=RUNNING, name="bao", **metadata):
+    """Its uid is its API version."""
+    names = {"namespace": "vault", "name": name, "uid": group, "resourceVersion": str(version)}
+    return {
+        "apiVersion": group,
+        "metadata": names | {"creationTimestamp": "2026-01-01T00:00:00Z"} | metadata,
+        "spec": {"backup": {"schedule": "@daily"}} if backup else {},
+        "status": status,
+    }
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "counts"),
+    [
+        ({}, {}, NEW),
+        ({}, {"backup": False}, OLD),
+        ({"backup": False}, {"status": {}}, NEW),
+        ({}, {"status": {}}, OLD),
+        ({}, {"status": {"phase": "Upgrading"}}, NEW),
+        ({"status": LOCKED}, {}, OLD),
+        ({"status": LOCKED}, {"status": LOCKED}, NEW),
+    ],
+)
+@pytest.mark.parametrize("order", [1, -1])
+def test_one_of_two_documents_counts(old, new, counts, order):
+    """Whichever is seen first."""
+    told = Told()
+    for body in [document(OLD, **old), document(NEW, **new)][::order]:
+        told.cache.store_cluster(body)
+    assert list(told.cache.clusters) == [counts]
+    assert told.cache.named("vault", "bao").uid == counts
+
+
+def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
+    """The old one counts while it holds the lock, and again when the new one is deleted."""
+    told, done = Told(), {"backup": {"observedGeneration": 1, "successfulBackups": 5}}
+    hold = {"openbao.org/restore-hold": "uid"}
+    told.cache.store_cluster(document(OLD, status=LOCKED))
+    told.cache.store_cluster(document(NEW, 2))
+    assert set(told.changed) == {OLD}
+    told.cache.store_cluster(document(OLD, 3, status=RUNNING | done, annotations=hold), by_us=True)
+    assert (told.gone, told.changed[-1]) == ([OLD], NEW)
+    new = told.cache.clusters[NEW]
+    assert (new.read_status().successful_backups, dict(new.hold), new.twin) == (5, hold, OLD)
+    told.cache.drop_cluster(document(NEW, 4))
+    assert (list(told.cache.clusters), told.changed[-1]) == ([OLD], OLD)
+
+
+@pytest.mark.parametrize("installed", [False, True])
+def test_a_role_for_the_old_group_alone(installed):
+    """Rights are checked before the CRD. Only a group that is installed is reported."""
+    server, told = ApiInMemory(), Told()
+    server.put(CLUSTER_KINDS[0], document(OLD))
+
+    async def befall(request):
+        if request.place.group == "kubebao.org":
+            return 403, failure(403)
+        return (404, failure(404)) if request.path == f"/apis/{NEW}" and not installed else None
+
+    server.befall = befall
+    refused = with_api(server, lambda api: told.cache.relist(api, ("vault",)))
+    assert (list(told.cache.clusters), bool(refused)) == ([OLD], installed)
+    assert {version for version, _ in told.cache.kinds} == {OLD}
+    assert [each.uid for each in with_api(server, list_clusters)] == [OLD]
+    assert len(with_api(server, served_groups)) == 1 + installed
+
+
+def test_a_restore_that_repeats_one_of_the_other_group():
+    """The older one counts. One that the operator moved is never a new request."""
+    told = Told()
+    told.cache.store_restore(document(NEW))
+    told.cache.store_restore(document(OLD, creationTimestamp="2026-01-02T00:00:00Z"))
+    assert [told.cache.repeats_another(told.cache.restore(uid)) for uid in (NEW, OLD)] == [False, True]
+    moved = {"migration.kubebao.org/source-uid": "1"}
+    told.cache.store_restore(document(NEW, name="moved", uid="moved", annotations=moved))
+    assert [told.cache.restore(uid).copied for uid in (NEW, "moved")] == [False, True]

@@ -1,0 +1,194 @@
+"""With a CRD that prunes the status: the memory and requests survive what policies and Roles refuse."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace as changed_request
+
+import pytest
+from msgspec.structs import replace
+from tests.adapters.kubernetes.api.in_memory import with_api
+from tests.adapters.kubernetes.job_outcome.jobs import START
+from tests.adapters.kubernetes.runtime.hand_clock import HandClock
+from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, OUR_LOCK, UNDER_WAY, Site, cluster
+from tests.harness.kubernetes.api_rules import failure
+
+from bao_backup.adapters.kubernetes.api.client import JOBS, LEASES
+from bao_backup.adapters.kubernetes.api.names import MEMORY, TRIGGER
+from bao_backup.adapters.kubernetes.api.status_patch import memory_of
+from bao_backup.adapters.kubernetes.cache.memory import lease_name
+from bao_backup.adapters.kubernetes.cache.reading import find_cluster, list_clusters
+from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError
+from bao_backup.flows.manager.reconcile import reconcile
+
+KEPT = ("lastAttemptTime", "consecutiveFailures")
+LATER = replace(UNDER_WAY, last_attempt_time=START, successful_backups=2)
+
+
+def foreign(site, *, document=0, leases=0):
+    """Prune `status.backup`, and answer updates of the document, and all about Leases, with these codes."""
+
+    async def befall(request):
+        if request.resource == "leases" and leases:
+            return leases, failure(leases)
+        if (request.method, request.resource) != ("PATCH", "openbaoclusters"):
+            return None
+        if not request.subresource:
+            return (document, failure(document)) if document else None
+        body = request.json()
+        if "backup" in body["status"]:
+            body["status"]["backup"] = {k: v for k, v in body["status"]["backup"].items() if k in KEPT}
+        return site.server._answer(changed_request(request, body=json.dumps(body).encode()))
+
+    site.server.befall = befall
+    return site
+
+
+def annotate(site, annotations):
+    """Replace the document's annotations."""
+    site.put({"metadata": {"annotations": annotations}})
+
+
+def save(site, status, lock=None):
+    """Let a new manager write the status."""
+
+    async def work(site):
+        assert await site.runtime.save(site.uid, await site.version(), status, lock)
+
+    site.run(work)
+
+
+def seen(site):
+    """The status for a new manager, and for both ways in which commands read it."""
+    found = []
+
+    async def work(site):
+        found.append((await site.see()).status)
+
+    async def read(api):
+        clusters = [await find_cluster(api, NAMESPACE, NAME), *await list_clusters(api, NAMESPACE)]
+        found.extend(each.read_status() for each in clusters)
+
+    site.server.put(
+        site.runtime.cache.cluster(site.uid).kind,
+        site.there() | {"metadata": site.there()["metadata"] | {"creationTimestamp": "2026-01-01T00:00:00Z"}},
+    )
+    site.run(work)
+    with_api(site.server, read)
+    return found
+
+
+@pytest.mark.parametrize(
+    "refusals",
+    [{}, {"document": 422}, {"document": 403}, {"document": 500}, {"leases": 403}],
+    ids=["nothing", "a policy", "a policy that forbids", "a webhook that is down", "an older Role"],
+)
+def test_the_memory_survives_what_is_refused(refusals):
+    """Either place is enough, and a stale annotation does not count."""
+    site = foreign(Site(), **refusals)
+    annotate(site, {MEMORY: memory_of(site.uid, BackupStatus(successful_backups=1))})
+    save(site, UNDER_WAY)
+    save(site, LATER)
+    assert seen(site) == [LATER] * 3
+
+
+def test_an_annotation_that_an_earlier_release_wrote_later_wins():
+    """As after a rollback and another upgrade."""
+    site = foreign(Site())
+    save(site, UNDER_WAY)
+    annotate(site, {MEMORY: memory_of(site.uid, LATER)})
+    assert seen(site) == [LATER] * 3
+
+
+@pytest.mark.parametrize("annotations", [{}, {MEMORY: memory_of("another", UNDER_WAY)}])
+def test_a_replaced_document_keeps_its_memory(annotations):
+    """`kubectl replace` drops the annotation, or brings another cluster's."""
+    site = foreign(Site())
+    save(site, LATER)
+    annotate(site, annotations)
+    assert seen(site) == [LATER] * 3
+
+
+def test_a_deleted_lease_is_made_again():
+    """At the next write."""
+    site = foreign(Site(), document=422)
+
+    async def work(site):
+        for status in (UNDER_WAY, LATER):
+            site.server.remove(LEASES, NAMESPACE, lease_name(site.uid))
+            assert await site.runtime.save(site.uid, await site.version(), status, None)
+
+    site.run(work)
+    assert seen(site) == [LATER] * 3
+
+
+def test_our_crd_needs_no_lease():
+    """The status has room for everything."""
+    site = Site()
+    save(site, LATER)
+    assert (site.server.all(LEASES), site.there()["metadata"].get("annotations")) == ([], None)
+
+
+def test_without_any_memory_no_lock_is_kept_and_an_event_tells():
+    """A lock without a Job would block the other operator, too."""
+    site = foreign(Site(), document=422, leases=403)
+    with pytest.raises(KubernetesDeniedError):
+        save(site, UNDER_WAY, OUR_LOCK)
+    assert "operationLock" not in site.there()["status"]
+    assert [(each.reason, "leases" in each.message) for each in site.told] == [("KubernetesDenied", True)]
+
+
+def test_a_command_that_may_not_read_the_lease_shows_no_old_status():
+    """The error names the missing right."""
+    site = foreign(Site(), document=422)
+    save(site, replace(LATER, last_attempt_time=START.replace(year=2020)))
+    foreign(site, leases=403)
+    with pytest.raises(KubernetesDeniedError, match="a part of it is in a Lease") as raised:
+        with_api(site.server, lambda api: find_cluster(api, NAMESPACE, NAME))
+    assert "allow get and list on leases" in raised.value.hint
+
+
+@pytest.mark.parametrize(("code", "attempts"), [(422, 1), (500, 3)])
+def test_a_request_that_stays_counts_once(code, attempts):
+    """The manager stops trying to clear it, and says so once."""
+    site = foreign(Site(cluster()), document=code)
+    annotate(site, {TRIGGER: "please"})
+
+    async def work(site):
+        failures = 0
+        for _ in range(6):
+            try:
+                await reconcile(site.runtime, HandClock(START), site.uid)
+            except KubernetesError:
+                failures += 1
+        assert failures == attempts - 1
+
+    site.run(work)
+    assert len(site.server.all(JOBS)) == 1
+    assert [each.reason for each in site.told].count("TriggerNotCleared") == 1
+    assert site.server.asked("PATCH").count(("PATCH", "openbaoclusters")) == 1 + attempts, "and one memory"
+
+
+@pytest.mark.parametrize("code", [422, 0])
+def test_each_new_value_of_either_group_asks_once(code):
+    """Whether the annotations stay or are cleared, and with a new manager after each change."""
+    site, second = foreign(Site(cluster()), document=code), "kubebao.org/trigger-backup"
+    clock = HandClock(START)
+
+    async def work(site):
+        for _ in range(8):
+            await reconcile(site.runtime, clock, site.uid)
+            cached = site.runtime.cache.cluster(site.uid)
+            ended = replace(cached.read_status(), attempt=None)
+            assert await site.runtime.save(site.uid, cached.version, ended, None)
+            for job in site.server.all(JOBS):
+                site.runtime.cache.drop_job(job)
+                site.server.remove(JOBS, NAMESPACE, job["metadata"]["name"])
+
+    for change in ({TRIGGER: "a"}, {second: "b"}, {second: "c\nd"}, {TRIGGER: "e", second: "f"}, {}):
+        annotate(site, site.there()["metadata"].get("annotations", {}) | change)
+        site.told.clear()
+        site.run(work)
+        asked = [each.message for each in site.told if each.reason == "BackupManualTriggerAccepted"]
+        assert asked == [f"requested by {value!r}" for value in change.values()]

@@ -1,0 +1,81 @@
+"""The installer allows plain HTTP by host, since the OpenBao operator's CRD drops `allowInsecure`."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+from tests.adapters.kubernetes.api.in_memory import with_api
+from tests.adapters.kubernetes.job_outcome.jobs import START
+from tests.adapters.kubernetes.runtime.hand_clock import HandClock
+from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site, cluster
+from tests.adapters.kubernetes.runtime.test_memory import annotate, foreign
+
+from bao_backup.adapters.kubernetes.api.client import JOBS, RESTORES
+from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.cache.reading import find_cluster
+from bao_backup.core.admission.allowlist import parse_allowlist
+from bao_backup.core.admission.hosts import with_plain_http
+from bao_backup.flows.manager.reconcile import reconcile
+
+TARGET = {"endpoint": "http://minio.storage.svc:9000", "bucket": "b", "credentialsSecretRef": {"name": "k"}}
+
+
+def site_with(hosts, target=TARGET):
+    """A cluster under a foreign CRD, with a request for a backup."""
+    site = foreign(Site(cluster(target=target)), document=422)
+    allowlist = parse_allowlist(json.dumps({"endpoints": ["*.svc"], "plainHttp": hosts}))
+    site.options = replace(site.options, allowlist=allowlist)
+    annotate(site, {TRIGGER: "please"})
+    return site
+
+
+def back_up(site):
+    """Let the manager work; returns the document and its problems, as commands read them."""
+
+    async def work(site):
+        await reconcile(site.runtime, HandClock(START), site.uid)
+
+    site.run(work)
+    return with_api(site.server, lambda api: find_cluster(api, NAMESPACE, NAME)).read_document()
+
+
+def test_a_named_host_gets_backups_and_a_warning():
+    """The run accepts the endpoint, and so do commands, which lack the list."""
+    site = site_with(["*.storage.svc"])
+    assert back_up(site)[1] == ()
+    (job,) = site.server.all(JOBS)
+    assert '"allowInsecure":true' in json.dumps(job).replace("\\", "")
+    assert "AllowInsecure" in [event.reason for event in site.told]
+
+
+@pytest.mark.parametrize(
+    ("hosts", "more"), [([], {}), (["minio.other.svc"], {}), (["*"], {"allowInsecure": False})]
+)
+def test_others_stay_refused(hosts, more):
+    """The problem names the way."""
+    site = site_with(hosts, TARGET | more)
+    _, (problem,) = back_up(site)
+    assert "allowed.plainHttp" in problem.expected
+    assert not site.server.all(JOBS)
+
+
+@pytest.mark.parametrize(("hosts", "valid"), [([], False), (["minio.storage.svc"], True)])
+def test_the_source_of_a_restore(hosts, valid):
+    """That CRD requires a target of its own there."""
+    site = site_with(hosts)
+    spec = {"cluster": NAME, "source": {"target": TARGET, "key": "a/b.snap"}, "jwtAuthRole": "restore"}
+    site.server.put(RESTORES, {"metadata": {"namespace": NAMESPACE, "name": "back"}, "spec": spec})
+
+    async def work(site):
+        (restore,) = site.runtime.cache.all_restores()
+        document, _ = restore.read_document()
+        assert (document is not None) == valid
+
+    site.run(work)
+
+
+@pytest.mark.parametrize("target", [None, [], "x", {}, {"endpoint": 1}, {"endpoint": "http://["}])
+def test_a_wrong_target_is_left_to_the_reader(target):
+    """A foreign CRD may keep anything."""
+    spec = {"backup": {"target": target}}
+    assert with_plain_http(spec, "backup", ["*"]) == spec

@@ -1,0 +1,62 @@
+"""A real API server refuses wrong schedules and time zones, but no update of a stored object with one."""
+
+from __future__ import annotations
+
+import copy
+import json
+from importlib.resources import files
+
+import pytest
+from tests.cluster.crds.server import CRDS, DEFINITIONS, collection, with_our_crds
+from tests.core.documents.samples import document
+from tests.harness.errors import HarnessError
+from tests.harness.process import wait_until
+
+pytestmark = pytest.mark.servers
+
+
+def test_wrong_values_are_refused(control_plane):
+    """In every schedule of a document, with a message that says what is expected."""
+    server = with_our_crds(control_plane)
+    for path, value, words in (
+        ("spec.backup.schedule", "0 25 * * *", "hour 0-23"),
+        ("spec.backup.schedule", "@dayly", "@daily"),
+        ("spec.backup.scrub.schedule", "0 2 * * MOM", "SUN-SAT"),
+        ("spec.backup.timeZone", "Europe/Berln", "IANA"),
+    ):
+        assert words in server.wrong_fields(document({path: value}))[path]
+    zones = files("tzdata").joinpath("zones").read_text().split()
+    for zone, schedule in ((zones[0], "0 2 l * ?"), (zones[-1], "*/90 0-23/2 * jan,DEC 5L,mon#2")):
+        assert (
+            server.wrong_fields(document({"spec.backup.timeZone": zone, "spec.backup.schedule": schedule}))
+            == {}
+        )
+
+
+def test_stored_objects_can_be_updated(control_plane):
+    """Labels, status and other fields change. A wrong value cannot be replaced by another one."""
+    server = with_our_crds(control_plane)
+    wrong = {"spec.backup.schedule": "0 25 * * *", "spec.backup.timeZone": "Europe/Berln"}
+    stored = document(wrong | {"metadata.namespace": "default", "metadata.name": "stored"})
+    lenient = copy.deepcopy(CRDS[0])
+    backup = lenient["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"][
+        "backup"
+    ]
+    for field in ("schedule", "timeZone"):
+        del backup["properties"][field]["x-kubernetes-validations"][1:]
+    control_plane.replace(DEFINITIONS, lenient)
+
+    def patch(change, *options):
+        control_plane.kubectl("patch", "baoc", "stored", "--type=merge", "-p", json.dumps(change), *options)
+
+    try:
+        wait_until("the earlier CRD", lambda: server.create(stored, keep=True).status == 201, seconds=30)
+        with_our_crds(control_plane)
+        wait_until("our CRD", lambda: server.create(document(wrong)).status == 422, seconds=30)
+        patch({"metadata": {"labels": {"team": "a"}}})
+        patch({"spec": {"backup": {"suspend": True}}})
+        patch({"status": {"backup": {"consecutiveFailures": 1}}}, "--subresource=status")
+        with pytest.raises(HarnessError, match="hour 0-23"):
+            patch({"spec": {"backup": {"schedule": "0 24 * * *"}}})
+    finally:
+        control_plane.request("DELETE", f"{collection(stored)}/stored")

@@ -1,0 +1,71 @@
+"""The condition `Ready`, as kubectl reads it, beside the conditions of another operator."""
+
+from __future__ import annotations
+
+import pytest
+from tests.cluster.operator.site import SELDOM
+from tests.harness.kubernetes import existing_operator
+
+from bao_backup.adapters.kubernetes.api.names import MEMORY
+
+pytestmark = pytest.mark.servers
+
+
+def theirs(kind):
+    """A condition of another operator, with one of our reasons."""
+    moment = "2026-01-01T00:00:00Z"
+    return {"type": kind, "status": "True", "reason": "Healthy", "message": "", "lastTransitionTime": moment}
+
+
+def conditions(site, name="bao"):
+    """`status.conditions`, by type."""
+    return {each["type"]: each for each in site.status(name).get("conditions", ())}
+
+
+def reason(site, name="bao"):
+    """The reason of `Ready`."""
+    return conditions(site, name).get("Ready", {}).get("reason")
+
+
+def test_kubectl_waits_for_it_and_shows_it(site):
+    """It is true for a healthy cluster, and turns false by time alone."""
+    site.add(trigger="please")
+    site.add("late", objectives={"maxAge": "3s"})
+    with site.managed():
+        site.plane.kubectl("-n", site.namespace, "wait", "--for=condition=Ready", "baoc/bao", "--timeout=6m")
+        site.until("both", lambda: (reason(site), reason(site, "late")) == ("Healthy", "BackupOverdue"))
+        head, *rows = site.plane.kubectl("-n", site.namespace, "get", "baoc").splitlines()
+        assert [line.split()[-2:] for line in (head, *rows)] == [
+            ["READY", "REASON"],
+            ["True", "Healthy"],
+            ["False", "BackupOverdue"],
+        ]
+        site.change({"spec": {"backup": {"objectives": None}}}, "late")
+        site.until("the finding to clear", lambda: reason(site, "late") == "AwaitingFirstBackup")
+        assert conditions(site, "late")["Ready"]["observedGeneration"] == 2
+
+
+def test_with_the_crd_of_another_operator(site):
+    """Its conditions stay, also its own `Ready`. A cluster without backups gets none of ours."""
+    existing_operator.install(site.plane)
+    others = {"shared": [theirs("Available")], "taken": [theirs("Ready")], "plain": [theirs("Available")]}
+    for name, written in others.items():
+        document = site.document(name, SELDOM)
+        document["spec"] |= {"version": "2.7.0", "image": "openbao:2.7.0", "tls": {"enabled": True}}
+        document["spec"] |= {"storage": {"size": "1Gi"}}
+        del document["spec"]["connection"]
+        if name == "plain":
+            del document["spec"]["backup"]
+        site.create(document)
+        site.set_status({"phase": "Running", "conditions": written}, name)
+    with site.managed():
+        site.until("our condition", lambda: reason(site, "shared") == "AwaitingFirstBackup")
+        site.until("the status", lambda: site.backup("taken"))
+        # Their CRD prunes our status.
+        site.until("the memory", lambda: MEMORY in site.cluster("shared")["metadata"].get("annotations", ()))
+        site.until_at_rest(quiet=1)
+    assert site.status("shared")["conditions"][:-1] == others["shared"]
+    assert [site.status(name)["conditions"] for name in ("taken", "plain")] == [
+        others["taken"],
+        others["plain"],
+    ]

@@ -1,0 +1,28 @@
+"""Every slot that ends goes into the history once."""
+
+from tests.core.reconcile.backup.world import World, at
+
+from bao_backup.core.documents.history import read_history
+
+
+def test_done_failed_and_missed() -> None:
+    """A retry that succeeds makes its slot done, and slots that are missed in a row share an entry."""
+    world = World()
+    world.until(at("01:00"))
+    world.finish(reason="LeaderLost")
+    world.until(at("01:02"))
+    assert [each.state for each in read_history(world.status.history)] == ["failed"]
+    world.finish()
+    world.settle()
+    world.now = at("05:00")  # no manager ran meanwhile
+    world.settle()
+    world.finish(reason="StorageDenied")
+    world.settle()
+    history = read_history(world.status.history)
+    assert [each[:3] for each in history] == [
+        (at("01:00"), "done", 1),
+        (at("04:00"), "missed", 3),
+        (at("05:00"), "failed", 1),
+    ]
+    assert history[0].size == world.status.last_backup_size > 0
+    assert history[0].duration.total_seconds() == 50
