@@ -29,12 +29,13 @@ lease:
   enabled: true
 
 # Namespaces whose clusters are backed up, with a Role and a RoleBinding in each. They must exist.
-# Empty: the namespace of the release.
+# Empty: see `allNamespaces`.
 namespaces: []
 
 # true: the clusters of all namespaces, with a ClusterRole. Anyone who gets hold of the manager's token can then start
-# runs in every namespace (docs/document-authors.md).
-allNamespaces: false
+# runs in every namespace (docs/reference/document-authors.md). false: those in `namespaces`, or else the release's own.
+# null: as false, but an upgrade without `namespaces` keeps those that are backed up now.
+allNamespaces: null
 
 # What the authors of documents may name beyond their own backups. In each text `*` stands for any characters.
 # The manager and the admission policies go by the same lists.
@@ -63,6 +64,8 @@ allowed:
   audiences: []
   # Hosts inside the cluster, and IP addresses, that targets may name: ["minio.storage.svc", "10.0.0.5"].
   endpoints: []
+  # Hosts that `target.endpoint` may name with http://, where the CRD is the OpenBao operator's and drops `allowInsecure`.
+  plainHttp: []
   # Secrets that no document may name, beside *-root-token, *-unseal-key and *-tls-*.
   refusedSecrets: []
   # true: `spec.network.egressRules` of documents adds to the NetworkPolicy of runs. false: it has no effect.
@@ -110,6 +113,13 @@ audience: ""
 # Runs at once, at most, over all clusters. 0: no limit.
 maxRuns: 0
 
+# Who is told of findings (docs/how-to/notifications.md).
+notify:
+  # A Secret in the release's namespace, with a key NAME for each receiver's URL. `ping` is the dead man's ping.
+  secret: ""
+  # TCP ports of receivers other than 443, for `networkPolicy.manager`: [587].
+  ports: []
+
 # json or text.
 logFormat: json
 
@@ -142,13 +152,15 @@ serviceAccount:
   create: true
   # Default: the release's name; with create false: "default".
   name: ""
-  # The manager needs no cloud identity: those belong to the runs (docs/kubernetes.md).
+  # The manager needs no cloud identity: those belong to the runs (docs/start/kubernetes.md).
   annotations: {}
 
 # /healthz, /readyz and /metrics.
 metrics:
   # The port of all three.
   port: 9180
+  # The status page on the same port. It has no login.
+  page: false
   # A Service in front of the managers.
   service: true
   # A ServiceMonitor of the Prometheus operator, which must be installed. It needs the Service.

@@ -24,7 +24,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -49,7 +49,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -67,7 +67,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -78,10 +78,11 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaoclusters
   verbs:
@@ -91,12 +92,14 @@ rules:
   - patch
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaoclusters/status
   verbs:
   - patch
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaorestores
   verbs:
@@ -105,9 +108,19 @@ rules:
   - watch
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaorestores/status
   verbs:
+  - patch
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - get
+  - list
+  - create
   - patch
 - apiGroups:
   - batch
@@ -159,7 +172,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -178,7 +191,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -206,7 +219,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -225,7 +238,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -246,7 +259,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
@@ -280,15 +293,15 @@ spec:
           type: RuntimeDefault
       containers:
       - name: manager
-        image: registry.example/bao-backup:0.1.0
+        image: registry.example/bao-backup:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - operator
         - --listen=0.0.0.0:9180
         - --log-format=json
-        - --image=registry.example/bao-backup:0.1.0
+        - --image=registry.example/bao-backup:0.2.0
         - --image-pull-policy=IfNotPresent
-        - --allowed={"audiences":[],"egressRules":false,"endpoints":[],"images":[],"priorityClasses":[],"refusedSecrets":[],"serviceAccounts":[],"variables":["*_PROXY","*_proxy","AWS_*","AZURE_*","BAO_BACKUP_VERBOSE","GCE_METADATA_HOST","GOOGLE_*","IDENTITY_*","SSL_CERT_FILE","TZ"],"volumes":["configMap","downwardAPI","emptyDir","persistentVolumeClaim","projected","secret"]}
+        - --allowed={"audiences":[],"egressRules":false,"endpoints":[],"images":[],"plainHttp":[],"priorityClasses":[],"refusedSecrets":[],"serviceAccounts":[],"variables":["*_PROXY","*_proxy","AWS_*","AZURE_*","BAO_BACKUP_VERBOSE","GCE_METADATA_HOST","GOOGLE_*","IDENTITY_*","SSL_CERT_FILE","TZ"],"volumes":["configMap","downwardAPI","emptyDir","persistentVolumeClaim","projected","secret"]}
         - --max-runs=0
         - --lease-name=bao-backup
         env:
@@ -359,13 +372,14 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
     - apiGroups:
       - openbao.org
+      - kubebao.org
       apiVersions:
       - v1alpha1
       resources:
@@ -379,7 +393,7 @@ spec:
     expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
   variables:
   - name: images
-    expression: '["^registry[.]example/bao-backup:0[.]1[.]0$"]'
+    expression: '["^registry[.]example/bao-backup:0[.]2[.]0$"]'
   - name: serviceAccounts
     expression: '[]'
   - name: volumeKinds
@@ -480,7 +494,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -515,18 +529,31 @@ spec:
       - UPDATE
     - apiGroups:
       - openbao.org
+      - kubebao.org
       apiVersions:
       - '*'
       resources:
       - openbaoclusters
       operations:
       - UPDATE
+    - apiGroups:
+      - coordination.k8s.io
+      apiVersions:
+      - '*'
+      resources:
+      - leases
+      operations:
+      - CREATE
+      - UPDATE
   matchConditions:
   - name: is-the-manager
     expression: request.userInfo.username == 'system:serviceaccount:bao-backup:bao-backup'
+  - name: is-no-election
+    expression: request.resource.resource != 'leases' || request.namespace != 'bao-backup' || object.metadata.name
+      != 'bao-backup'
   variables:
   - name: images
-    expression: '["^registry[.]example/bao-backup:0[.]1[.]0$"]'
+    expression: '["^registry[.]example/bao-backup:0[.]2[.]0$"]'
   - name: serviceAccounts
     expression: '[]'
   - name: volumeKinds
@@ -554,12 +581,15 @@ spec:
   validations:
   - expression: '!request.namespace.startsWith(''kube-'')'
     message: the manager of backups has nothing to do in this namespace
-  - expression: variables.kind == 'openbaoclusters' || ((request.operation == 'CREATE' || oldObject.metadata.?labels['app.kubernetes.io/managed-by'].orValue('')
+  - expression: variables.kind in ['openbaoclusters', 'leases'] || ((request.operation == 'CREATE' || oldObject.metadata.?labels['app.kubernetes.io/managed-by'].orValue('')
       == 'bao-backup') && (request.operation == 'DELETE' || object.metadata.?labels['app.kubernetes.io/managed-by'].orValue('')
       == 'bao-backup'))
     message: the manager of backups changes only objects of its own
+  - expression: variables.kind != 'leases' || (object.metadata.name.startsWith('bao-backup-memory-') && object.?spec.?holderIdentity.orValue('')
+      == '')
+    message: expected the Lease with the memory of a cluster
   - expression: variables.kind == 'openbaoclusters' || request.operation == 'DELETE' || object.metadata.?ownerReferences.orValue([]).exists(each,
-      each.apiVersion.startsWith('openbao.org/'))
+      each.apiVersion.matches('^(openbao|kubebao)[.]org/'))
     message: expected an owner, the document that the object belongs to
   - expression: variables.kind != 'openbaoclusters' || object.spec == oldObject.spec
     message: the manager of backups does not change what documents ask for
@@ -628,7 +658,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: documents.bao-backup.bao-backup
   validationActions:
@@ -642,7 +672,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   policyName: manager.bao-backup.bao-backup
   validationActions:

@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -60,7 +60,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -72,10 +72,11 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaoclusters
   verbs:
@@ -85,12 +86,14 @@ rules:
   - patch
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaoclusters/status
   verbs:
   - patch
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaorestores
   verbs:
@@ -99,9 +102,19 @@ rules:
   - watch
 - apiGroups:
   - openbao.org
+  - kubebao.org
   resources:
   - openbaorestores/status
   verbs:
+  - patch
+- apiGroups:
+  - coordination.k8s.io
+  resources:
+  - leases
+  verbs:
+  - get
+  - list
+  - create
   - patch
 - apiGroups:
   - batch
@@ -154,7 +167,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -182,7 +195,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -201,7 +214,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -220,7 +233,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   type: ClusterIP
   selector:
@@ -241,7 +254,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
@@ -275,16 +288,16 @@ spec:
           type: RuntimeDefault
       containers:
       - name: manager
-        image: registry.example/bao-backup:0.1.0
+        image: registry.example/bao-backup:0.2.0
         imagePullPolicy: IfNotPresent
         args:
         - operator
         - --listen=0.0.0.0:9180
         - --log-format=json
-        - --image=registry.example/bao-backup:0.1.0
+        - --image=registry.example/bao-backup:0.2.0
         - --image-pull-policy=IfNotPresent
         - --namespace=my-namespace
-        - --allowed={"audiences":[],"egressRules":false,"endpoints":[],"images":[],"priorityClasses":[],"refusedSecrets":[],"serviceAccounts":[],"variables":["*_PROXY","*_proxy","AWS_*","AZURE_*","BAO_BACKUP_VERBOSE","GCE_METADATA_HOST","GOOGLE_*","IDENTITY_*","SSL_CERT_FILE","TZ"],"volumes":["configMap","downwardAPI","emptyDir","persistentVolumeClaim","projected","secret"]}
+        - --allowed={"audiences":[],"egressRules":false,"endpoints":[],"images":[],"plainHttp":[],"priorityClasses":[],"refusedSecrets":[],"serviceAccounts":[],"variables":["*_PROXY","*_proxy","AWS_*","AZURE_*","BAO_BACKUP_VERBOSE","GCE_METADATA_HOST","GOOGLE_*","IDENTITY_*","SSL_CERT_FILE","TZ"],"volumes":["configMap","downwardAPI","emptyDir","persistentVolumeClaim","projected","secret"]}
         - --max-runs=0
         - --lease-name=bao-backup
         env:

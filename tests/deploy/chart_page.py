@@ -1,6 +1,6 @@
 """Writes the chart's README from its values, so that nobody has to read them in YAML.
 
-python -m tests.deploy.chart_page    rewrite deploy/chart/README.md (make manifests)
+python -m tests.deploy.chart_page    rewrite deploy/chart/README.md and files/defaults.yaml (make manifests)
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import yaml
 from tests.deploy.rendering import CHART
 
 PAGE = CHART / "README.md"
+DEFAULTS = CHART / "files" / "defaults.yaml"
 KEY = re.compile(r"( *)([A-Za-z]+):")
 HEAD = """\
 # Chart of bao-backup
@@ -39,11 +40,17 @@ def page() -> str:
     return HEAD + "".join(rows())
 
 
+def defaults() -> str:
+    """The values without their comments, for templates: Helm does not let them read values.yaml."""
+    values = yaml.safe_load((CHART / "values.yaml").read_text(encoding="utf-8"))
+    return "# Made by `make manifests` from values.yaml.\n" + yaml.safe_dump(values, sort_keys=False)
+
+
 def rows() -> Iterator[str]:
     """A row for each value, in the order of the file."""
     schema = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))
     text = (CHART / "values.yaml").read_text(encoding="utf-8")
-    defaults = yaml.safe_load(text)
+    values = yaml.safe_load(text)
     part, comment = "", ""
     for line in text.splitlines():
         if line.lstrip().startswith("#"):
@@ -58,7 +65,7 @@ def rows() -> Iterator[str]:
             if not key[1]:
                 part = name
             path = f"{part}.{name}" if key[1] else name
-            default = "" if "properties" in described[name] else f"`{written(value_at(defaults, path))}`"
+            default = "" if "properties" in described[name] else f"`{written(value_at(values, path))}`"
             meaning = (comment.strip() or described[name]["description"]).replace("|", "\\|")
             yield f"| `{path}` | {default} | {meaning} |\n"
         comment = ""
@@ -78,3 +85,4 @@ def written(value: Any) -> str:
 
 if __name__ == "__main__":
     PAGE.write_text(page(), encoding="utf-8")
+    DEFAULTS.write_text(defaults(), encoding="utf-8")

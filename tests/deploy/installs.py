@@ -70,17 +70,22 @@ INSTALLS: dict[str, dict[str, Any]] = {
     },
 }
 
+GROUPS = ("openbao.org", "kubebao.org")
 #: What the manager may do with each namespace that it looks after.
 RIGHTS = {
-    *{("openbao.org", "openbaoclusters", verb) for verb in ("get", "list", "watch", "patch")},
-    ("openbao.org", "openbaoclusters/status", "patch"),
-    *{("openbao.org", "openbaorestores", verb) for verb in ("get", "list", "watch")},
-    ("openbao.org", "openbaorestores/status", "patch"),
+    *{(group, "openbaoclusters", verb) for group in GROUPS for verb in ("get", "list", "watch", "patch")},
+    *{(group, "openbaorestores", verb) for group in GROUPS for verb in ("get", "list", "watch")},
+    *{
+        (group, f"{kind}/status", "patch")
+        for group in GROUPS
+        for kind in ("openbaoclusters", "openbaorestores")
+    },
+    *{("coordination.k8s.io", "leases", verb) for verb in ("get", "list", "create", "patch")},
     *{("batch", "jobs", verb) for verb in ("get", "list", "watch", "create", "patch", "delete")},
     *{("", "pods", verb) for verb in ("get", "list")},
     *{("", "events", verb) for verb in ("create", "list")},
     *{("", "serviceaccounts", verb) for verb in ("get", "create", "patch")},
     *{("networking.k8s.io", "networkpolicies", verb) for verb in ("get", "create", "patch")},
 }
-#: What it needs of Leases, in its own namespace alone.
+#: What it needs for its election, in its own namespace alone.
 LEASE = {("coordination.k8s.io", "leases", verb) for verb in ("get", "create", "update", "patch")}

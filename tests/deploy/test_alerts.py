@@ -1,82 +1,196 @@
-"""Alerts are raised for the clusters that need a person, and for no others."""
+"""Real Prometheus evaluates the alerts, on the metrics that a manager would serve."""
 
 from __future__ import annotations
 
-import operator
-from collections.abc import Callable
+import subprocess
+from collections import defaultdict
 from datetime import UTC, datetime, timedelta
 
-import promql_parser as promql
 import pytest
 import yaml
+from prometheus_client.parser import text_string_to_metric_families
+from tests.harness import debian
 from tests.project.tree import ROOT
 
-from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import Attempt, BackupStatus
-from bao_backup.managers.metrics import GAUGES, ClusterFigures
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.health.cluster import assess
+from bao_backup.core.health.finding import CODES, Severity, found
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.managers.metrics import READY, ClusterFigures, exposition
+
+pytestmark = pytest.mark.servers
 
 ALERTS = ROOT / "deploy" / "chart" / "files" / "alerts.yaml"
-NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)
-#: The alerts that depend on nothing but the present status.
-ABOUT_BACKUPS = {"BaoBackupTooOld", "BaoBackupMissing", "BaoBackupFailing"}
-FILTERS: dict[str, Callable[[float, float], bool]] = {
-    ">": operator.gt,
-    ">=": operator.ge,
-    "==": operator.eq,
-}
-UNDER_WAY = Attempt(name="run", key="key", slot=NOW, trigger=Trigger.SCHEDULED, accepted=NOW)
+START = datetime(2026, 11, 22, tzinfo=UTC)
+#: Prometheus looks back five minutes for a sample.
+STEP = timedelta(minutes=5)
+HOUR = timedelta(hours=1)
+DOWN = 'ALERTS{alertname="BaoBackupManagerDown", alertstate="firing"}'
+FIRING = 'ALERTS{alertstate="firing"}'
 
 
-def value(query: promql.Expr, cluster: ClusterFigures) -> float | None:
-    """The answer to a query about the gauges of one cluster; None if it has no result."""
-    match query:
-        case promql.NumberLiteral():
-            return float(query.val)
-        case promql.VectorSelector(name=str(name)):
-            return GAUGES[name][1](cluster)
-        case promql.Call() if query.func.name == "time":
-            return NOW.timestamp()
-        case promql.AggregateExpr() if str(query.op) == "max":
-            return value(query.expr, cluster)
-        case promql.BinaryExpr():
-            return combined(str(query.op), value(query.lhs, cluster), value(query.rhs, cluster))
-    pytest.fail(f"this test cannot evaluate {query.prettify()}")
+@pytest.fixture(scope="module")
+def promtool():
+    """The program's path."""
+    return debian.require("prometheus", "promtool")
 
 
-def combined(operation: str, left: float | None, right: float | None) -> float | None:
-    """What an operator of PromQL makes of two results."""
-    if operation == "unless":
-        return left if right is None else None
-    if left is None or right is None:
-        return None
-    if operation == "-":
-        return left - right
-    return left if FILTERS[operation](left, right) else None
+@pytest.fixture
+def expect(promtool, tmp_path):
+    """Runs `promtool test rules`. `answers` are a time, a query, and its series with their values."""
+
+    def run(series, *answers, every="5m"):
+        queries = [
+            {
+                "eval_time": at,
+                "expr": query,
+                "exp_samples": [{"labels": labels, "value": value} for labels, value in samples.items()],
+            }
+            for at, query, samples in answers
+        ]
+        given = [{"series": name, "values": values} for name, values in series.items()]
+        test = {"interval": "5m", "input_series": given, "promql_expr_test": queries}
+        file = tmp_path / "test.yaml"
+        file.write_text(
+            yaml.safe_dump({"rule_files": [str(ALERTS)], "evaluation_interval": every, "tests": [test]})
+        )
+        done = subprocess.run([promtool, "test", "rules", file], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+
+    return run
+
+
+def scrape(status, findings=(), of_manager=()):
+    """What /metrics says of one cluster."""
+    figures = ClusterFigures("vault", "prod", status, succeeded=0, failed=0, dropped=0)
+    cluster = ClusterHealth("vault", "prod", "uid", status, tuple(findings), None, lambda: None)
+    return exposition(lambda: [figures], fleet=Fleet(START, (cluster,), tuple(of_manager))).decode()
+
+
+def series_of(scrapes):
+    """The values of each series in consecutive scrapes, as promtool takes them."""
+    values = defaultdict(lambda: ["stale"] * len(scrapes))
+    parsed = {text: list(text_string_to_metric_families(text)) for text in set(scrapes)}
+    for number, text in enumerate(scrapes):
+        for sample in (sample for family in parsed[text] for sample in family.samples):
+            labels = ",".join(f'{name}="{value}"' for name, value in sample.labels.items() if value)
+            values[f"{sample.name}{{{labels}}}"][number] = f"{sample.value:.0f}"
+    return {name: " ".join(each) for name, each in values.items()}
+
+
+def history(schedule, length, last_backup, **backup):
+    """The series of a cluster whose last backup at each time is `last_backup(now)`."""
+    target = {"provider": "file", "path": "/backups"}
+    spec = {"backup": {"schedule": schedule, "target": target, "jwtAuthRole": "backup", **backup}}
+    head = {"apiVersion": "openbao.org/v1alpha1", "kind": "OpenBaoCluster", "metadata": {"name": "prod"}}
+    document = parse_cluster({**head, "spec": spec}, strict=True)
+    scrapes, known = [], {}
+    for now in (START + number * STEP for number in range(length // STEP + 1)):
+        status = BackupStatus(last_backup_time=last_backup(now), first_seen=START)
+        state = (status, assess(document, status, now).findings)
+        scrapes.append(known.get(state) or known.setdefault(state, scrape(*state)))
+    return series_of(scrapes)
+
+
+def test_a_healthy_weekly_cluster_never_alerts(expect):
+    """Not even pending, over more than a week, with a backup that ends 20 minutes after its slot."""
+    week, late = timedelta(weeks=1), timedelta(minutes=20)
+    series = history("@weekly", timedelta(days=8), lambda now: now - (now - START - late) % week)
+    expect(
+        series,
+        ("8d", "count_over_time(ALERTS[8d])", {}),
+        ("8d", "sum(openbao_backup_health)", {"{}": 0}),
+        every="30m",
+    )
 
 
 @pytest.mark.parametrize(
-    ("status", "expected"),
+    ("last", "backup", "alerts"),
     [
-        pytest.param(BackupStatus(last_backup_time=NOW - timedelta(hours=24)), set(), id="a day old"),
+        (START, {}, {"BaoBackupTooOld": "critical"}),
+        (START, {"suspend": True}, {"BaoBackupTooOld": "critical", "BaoBackupNeedsAttention": "warning"}),
+        (None, {}, {"BaoBackupMissing": "critical"}),
+    ],
+    ids=["stopped", "suspended", "never backed up"],
+)
+def test_a_stopped_hourly_cluster_alerts_within_three_hours(expect, last, backup, alerts):
+    """And not while the next backup may still come."""
+    expected = {f'{{alertname="{name}", severity="{severity}"}}': 1 for name, severity in alerts.items()}
+    expect(
+        history("@hourly", 3 * HOUR, lambda _: last, **backup),
+        ("90m", 'ALERTS{severity="critical"}', {}),
+        ("3h", f"count by (alertname, severity) ({FIRING})", expected),
+    )
+
+
+def test_every_finding_raises_one_alert_of_its_severity(expect):
+    """Of a cluster, or of the manager. Lost data has always been a critical alert."""
+    findings = [
+        found(code, START, "x", critical=severity is Severity.CRITICAL)
+        for code, facts in CODES.items()
+        for severity in facts.severities
+    ]
+    severities = [
+        (each.code, "critical" if each.code == "InventoryDropped" else each.severity) for each in findings
+    ]
+    of_cluster = {f'{{code="{code}", severity="{severity}"}}': 1 for code, severity in severities}
+    of_manager = {f'{{code="{each.code}", severity="{each.severity}"}}': 1 for each in findings}
+    query = 'count by (code, severity) (ALERTS{alertstate="firing", name%s""})'
+    expect(
+        series_of([scrape(BackupStatus(last_backup_time=START), findings, findings)] * 14),
+        ("65m", query % "!=", of_cluster),
+        ("65m", query % "=", of_manager),
+    )
+
+
+def pod(name, namespace):
+    """The readiness of an operator's pod, with the labels of a ServiceMonitor."""
+    return f'{READY}{{job="bao-backup", namespace="{namespace}", pod="{name}", instance="{name}:9180"}}'
+
+
+@pytest.mark.parametrize(
+    ("series", "down"),
+    [
         pytest.param(
-            BackupStatus(last_backup_time=NOW - timedelta(hours=26)), {"BaoBackupTooOld"}, id="too old"
+            {
+                f'{READY}{{job="bao", instance="a"}}': "1 1 stale",
+                'up{job="bao", instance="a"}': "1 1 0x12",
+                f'{READY}{{job="bao", instance="b"}}': "1x14",
+                'up{job="node", instance="c"}': "0x14",
+            },
+            ['{job="bao", instance="a"}'],
+            id="one of two machines",
         ),
-        pytest.param(BackupStatus(), {"BaoBackupMissing"}, id="never tried"),
-        pytest.param(BackupStatus(attempt=UNDER_WAY), {"BaoBackupMissing"}, id="the first is under way"),
         pytest.param(
-            BackupStatus(consecutive_failures=3),
-            {"BaoBackupMissing", "BaoBackupFailing"},
-            id="all failed",
+            {pod("a", "one"): "1 1 stale", pod("b", "two"): "1x14"},
+            ['{job="bao-backup", namespace="one"}'],
+            id="one of two operators",
         ),
+        pytest.param(
+            {pod("a", "one"): "1 1 stale", pod("b", "one"): "_ _ _ 1x11"}, [], id="a pod is replaced"
+        ),
+        pytest.param({"up": "1x14"}, ["{}"], id="there never was one"),
     ],
 )
-def test_a_cluster_without_a_recent_backup_raises_an_alert(status: BackupStatus, expected: set[str]) -> None:
-    """Also if no backup ever succeeded: such a cluster has no age."""
-    cluster = ClusterFigures(namespace="a", name="b", status=status, succeeded=0, failed=0, dropped=0)
-    (group,) = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"]
-    raised = {
-        rule["alert"]
-        for rule in group["rules"]
-        if rule["alert"] in ABOUT_BACKUPS and value(promql.parse(rule["expr"]), cluster) is not None
-    }
-    assert raised == expected
+def test_a_killed_manager_alerts_while_another_is_scraped(expect, series, down):
+    """The alert names it."""
+    expect(series, ("25m", f"count by (job, instance, namespace) ({DOWN})", dict.fromkeys(down, 1)))
+
+
+def test_a_cluster_whose_metrics_ended_alerts(expect):
+    """Otherwise backups end in silence when a document is lost."""
+    series = {f"{READY}": "1x14", 'openbao_backup_state{namespace="vault", name="prod"}': "1 1 stale"}
+    expected = {'{alertname="BaoBackupClusterGone", name="prod"}': 1}
+    expect(series, ("45m", f"count by (alertname, name) ({FIRING})", expected))
+
+
+def test_prometheus_accepts_the_metrics(promtool):
+    """A finding that is given twice is one series."""
+    finding = found(next(iter(CODES)), START, "x", subject='a "quoted" \\ name')
+    text = scrape(BackupStatus(), [finding, finding])
+    done = subprocess.run(
+        [promtool, "check", "metrics"], input=text, capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, done.stderr) == (0, "")
+    assert text.count("\nopenbao_backup_finding{") == 1

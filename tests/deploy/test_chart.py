@@ -142,7 +142,7 @@ def test_with_names_there_are_only_roles() -> None:
     assert {"--namespace=team-a", "--namespace=team-b"} <= set(container_of(objects)["args"])
 
 
-def test_only_its_own_lease_may_be_changed() -> None:
+def test_the_role_for_the_election_names_its_lease() -> None:
     """Creating has no name to limit; reading and changing have."""
     (role,) = of_kind(render({"allNamespaces": True}), "Role")
     named = [rule for rule in role["rules"] if "create" not in rule["verbs"]]
@@ -150,12 +150,18 @@ def test_only_its_own_lease_may_be_changed() -> None:
     assert "--lease-name=bao-backup" in container_of(render({}))["args"]
 
 
-def test_without_the_lease_there_is_no_right_to_any() -> None:
+def test_without_the_lease_there_is_no_role_for_it() -> None:
     """And the old manager ends before the new one begins."""
     objects = render(INSTALLS["no-lease"])
-    assert [role for role in of_kind(objects, "Role") if rights_of(role["rules"]) & LEASE] == []
+    assert [rights_of(role["rules"]) for role in of_kind(objects, "Role")] == [RIGHTS]
     assert "--no-lease" in container_of(objects)["args"]
     assert the_only(objects, "Deployment")["spec"]["strategy"] == {"type": "Recreate"}
+
+
+def test_the_status_page_is_off_unless_asked_for() -> None:
+    """It has no login, and the manager listens on every address."""
+    assert "--page" not in container_of(render({}))["args"]
+    assert "--page" in container_of(render({"metrics": {"page": True}}))["args"]
 
 
 def test_two_releases_in_one_namespace_do_not_meet() -> None:

@@ -147,7 +147,7 @@ def test_the_manager_and_the_runs_need_one_image_only() -> None:
     """The operator's own dependencies are in the lock file that the image installs."""
     names = {requirement.split("==")[0] for requirement in lock_of("run.lock")}
     needed = [*PROJECT["project"]["dependencies"], *PROJECT["project"]["optional-dependencies"]["operator"]]
-    assert {re.split(r"[<>=~]", each)[0] for each in needed} <= names
+    assert {re.split(r"[\[<>=~]", each)[0] for each in needed} <= names
 
 
 def test_it_names_no_package_registry() -> None:
@@ -188,12 +188,13 @@ def test_a_run_needs_no_more_than_its_image_has(tmp_path: Path) -> None:
     options = ("--quiet", "--no-index", "--find-links", build.binary("image-wheels"), "--target", libraries)
     lock = ROOT / "requirements" / "executor.lock"
     subprocess.run([sys.executable, "-m", "pip", "install", *options, "-r", lock], check=True)
+    path = {"PYTHONPATH": f"{libraries}:{ROOT / 'src'}"}
     start = "import sys; from bao_backup.cli.main import run; sys.exit(run())"
 
     def call(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [sys.executable, "-S", "-c", start, *arguments],
-            env={"PYTHONPATH": f"{libraries}:{ROOT / 'src'}", **variables},
+            env=path | variables,
             capture_output=True,
             text=True,
             check=False,
@@ -204,6 +205,10 @@ def test_a_run_needs_no_more_than_its_image_has(tmp_path: Path) -> None:
         done = call("backup", "--target", f"file://{target}", **login)
     assert done.returncode == 0, done.stderr
     assert len(list(target.rglob("*.snap"))) == 1
+    clouds = ("s3.token_services", "gcs.federation", "azure.token_services", "server_logins.gcp")
+    imports = "".join(f"import bao_backup.adapters.storage.{name};" for name in clouds)
+    opening = "from bao_backup.adapters.keys.aes_gcm import load_aes_gcm; load_aes_gcm()"
+    subprocess.run([sys.executable, "-S", "-c", imports + opening], env=path, check=True)
     operator = call("operator", "--no-lease", "--image", "registry.example/bao-backup:1")
     assert operator.returncode == 1
     assert "[operator]" in operator.stderr

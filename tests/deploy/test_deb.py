@@ -61,4 +61,4 @@ def test_apt_installs_and_removes_the_package(tmp_path: Path) -> None:
     (tmp_path / "machine").mkdir()
     own = ("unshare", "--mount", "--pid", "--fork", "--propagation", "private")
     out = run(*own, "sh", "-ec", MACHINE, "sh", tmp_path / "machine", package, INSTALL)
-    assert out.splitlines() == ["bao-backup, version 0.1.0"] * 2
+    assert out.splitlines() == run(sys.executable, "-m", "bao_backup", "--version").splitlines() * 2

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from tests.harness.installed import installed
+from tests.harness import build
 
 ROOT = Path(__file__).resolve().parents[2]
 #: Where the program relies on how the standard library works: HTTP, TLS, files, processes, threads.
@@ -15,10 +15,10 @@ FOLDERS = ("adapters/openbao", "adapters/storage/http", "adapters/storage/s3", "
 
 
 @pytest.mark.servers
-def test_fast_tests_pass_on_the_newest_python(pytestconfig: pytest.Config, tmp_path: Path) -> None:
+def test_fast_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
     """Those of all that speaks to servers, stores and the system."""
-    python = installed(pytestconfig, "programs") / "bin/python3"
-    packages = installed(pytestconfig, "newest-python")
+    python = build.binary("python3")
+    packages = build.binary("newest-python")
     path = os.pathsep.join(map(str, (packages, ROOT / "src", ROOT)))
     done = subprocess.run(
         [

@@ -8,9 +8,9 @@ import yaml
 from tests.deploy.installs import LEASE, RIGHTS
 from tests.deploy.rendering import CHART, ROOT
 
-NAMES = ("kubernetes", "kubernetes-operate", "kubernetes-reference", "moving")
+NAMES = ("start/kubernetes", "how-to/kubernetes-operate", "reference/kubernetes-reference", "how-to/moving")
 PAGE = "\n".join((ROOT / "docs" / f"{name}.md").read_text(encoding="utf-8") for name in NAMES)
-GROUPS = {resource: group for group, resource, _ in RIGHTS | LEASE}
+GROUPS = {(group, resource) for group, resource, _ in RIGHTS | LEASE}
 
 
 def rights_on_the_page() -> set[tuple[str, str, str]]:
@@ -18,9 +18,10 @@ def rights_on_the_page() -> set[tuple[str, str, str]]:
     table = PAGE.partition("| what | verbs | why |\n")[2].partition("\n\n")[0]
     rows = [line.strip("|").split("|") for line in table.splitlines()[1:]]
     return {
-        (GROUPS[resource], resource, verb)
+        (group, resource, verb)
         for what, verbs, _ in rows
         for resource in re.findall(r"`([a-z/]+)`", what)
+        for group in [group for group, known in GROUPS if known == resource] or ["unknown"]
         for verb in re.findall(r"\b(get|list|watch|create|update|patch|delete)\b", verbs)
     }
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import yaml
-from tests.deploy.chart_page import PAGE, page
+from tests.deploy.chart_page import DEFAULTS, PAGE, defaults, page
 from tests.deploy.rendering import CHART, ROOT
 
 VALUES = CHART / "values.yaml"
@@ -86,6 +86,11 @@ def test_the_readme_of_the_chart_has_every_value() -> None:
     for path, schema in objects_of(SCHEMA):
         for name in set(schema["properties"]) - {OF_HELM}:
             assert f"| `{path}.{name}` |".replace("`.", "`") in page()
+
+
+def test_the_templates_have_the_same_defaults():
+    """They need them after `helm upgrade --reuse-values`."""
+    assert DEFAULTS.read_text(encoding="utf-8") == defaults(), "run `make manifests`"
 
 
 def test_the_chart_has_the_version_of_the_program() -> None:

@@ -46,8 +46,8 @@ def test_links_and_content(wheel: ZipFile) -> None:
     if urls:
         assert f"Homepage, {HOME}" in urls
         assert [link for link in links if not re.match(r"https?://|#", link)] == []
-        assert f"{HOME}/blob/v{metadata['Version']}/docs/disaster-recovery.md" in links
+        assert f"{HOME}/blob/v{metadata['Version']}/docs/how-to/disaster-recovery.md" in links
     else:
-        assert "docs/disaster-recovery.md" in links
+        assert "docs/how-to/disaster-recovery.md" in links
     assert [name for name in wheel.namelist() if "/testing/" in name] == []
     assert "bao_backup/api/__init__.py" in wheel.namelist()

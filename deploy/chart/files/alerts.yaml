@@ -1,24 +1,79 @@
-# Alerts for the metrics of bao-backup: a rules file of Prometheus, and the PrometheusRule of the chart.
+# Alerts for bao-backup: a rules file of Prometheus, and the PrometheusRule of the chart.
+# The manager decides what is a finding and how severe it is; an alert without a severity has the finding's.
+# To change when a backup is too old, set spec.backup.objectives in the document.
+# Each description is the alert's runbook, also in docs/reference/metrics.md.
 groups:
   - name: bao-backup
     rules:
       - alert: BaoBackupTooOld
-        # Put in the seconds that you can afford to lose: here a daily backup, and an hour.
-        expr: time() - openbao_backup_last_success_timestamp > 90000
-        labels: {severity: critical}
+        expr: >-
+          openbao_backup_finding{code="BackupOverdue"}
+          and ignoring (code, severity, subject) openbao_backup_last_success_timestamp
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.name }} has no good backup for {{ $value | humanizeDuration }}."
-          description: "bao-backup status, or the condition BackupReady, names the reason."
+          summary: "The next backup of {{ $labels.namespace }}/{{ $labels.name }} is overdue."
+          description: >-
+            The last good backup is older than the schedule, or `spec.backup.objectives.maxAge`, allows.
+            `bao-backup status` shows the cause. Resolve it, then run `bao-backup trigger NAMESPACE/NAME --wait`.
       - alert: BaoBackupMissing
-        # Without the labels of the manager's pod, so that its restart does not begin the 25 hours anew.
-        expr: max by (namespace, name) (openbao_backup_state unless openbao_backup_last_success_timestamp)
-        for: 25h
-        labels: {severity: critical}
+        expr: >-
+          openbao_backup_finding{code="BackupOverdue"}
+          unless ignoring (code, severity, subject) openbao_backup_last_success_timestamp
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} was never backed up."
-          description: "bao-backup status has the reason, and bao-backup check tests the configuration."
+          description: >-
+            The first backup is overdue, so there is nothing to restore. `bao-backup status` shows the cause, and
+            `bao-backup check` tests the server, the login and the target.
+      - alert: BaoBackupFailing
+        expr: openbao_backup_finding{code="BackupFailing"}
+        # A retry may still succeed.
+        for: 15m
+        annotations:
+          summary: "Backups of {{ $labels.namespace }}/{{ $labels.name }} fail, or cannot start."
+          description: >-
+            `bao-backup status --events 20` shows the reason, and the page on errors has its remedy. Three failed
+            slots in a row are critical.
+      - alert: BaoBackupCredentialExpiring
+        expr: openbao_backup_finding{code="CredentialExpiring"}
+        annotations:
+          summary: "A credential of {{ $labels.namespace }}/{{ $labels.name }} expires soon: {{ $labels.subject }}."
+          description: >-
+            `bao-backup status` shows when it expires. Replace it; the next good backup clears the alert. It is
+            critical once no further scheduled backup can succeed.
+      - alert: BaoBackupMisconfigured
+        expr: >-
+          openbao_backup_finding{code=~"InvalidDocument|NotConfigured|LoginMissing|ProbableMistake|CheckFailed"}
+        for: 5m
+        annotations:
+          summary: "The document of {{ $labels.namespace }}/{{ $labels.name }} needs a correction: {{ $labels.code }}."
+          description: >-
+            `bao-backup status` names the fields. It is critical if no backup can start until you correct them.
+      - alert: BaoBackupManagerDown
+        # A dead manager reports no finding. In order: no manager at all; one with a fixed address; one on
+        # Kubernetes, where any ready pod of the installation will do.
+        expr: >-
+          absent(openbao_backup_manager_ready == 1)
+          or max by (job, instance) (
+          (up == 0 or openbao_backup_manager_ready == 0)
+          and on (job, instance) max_over_time(openbao_backup_manager_ready{namespace=""}[7d]))
+          or (max by (job, namespace) (max_over_time(openbao_backup_manager_ready{namespace!=""}[2d]))
+          unless on (job, namespace) openbao_backup_manager_ready == 1)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "A manager of backups is down or not ready, so its clusters get no backups."
+          description: >-
+            Read the manager's log and `/readyz`, and start it again. Meanwhile, `bao-backup backup` needs no
+            manager. If you removed it on purpose, silence this for two days.
+      - alert: BaoBackupManagerFailing
+        expr: openbao_backup_manager_finding
+        for: 5m
+        annotations:
+          summary: "A manager of backups runs, but reports {{ $labels.code }}."
+          description: >-
+            It cannot read its documents, write their status, or deliver notifications. Its log and its status page
+            say which, and why.
       - alert: BaoBackupClusterGone
-        # A cluster that no manager knows has no metrics, so no other alert can be raised for it.
+        # A cluster that no manager knows has no findings, so no other alert can be raised for it.
         expr: >-
           count by (namespace, name) (count_over_time(openbao_backup_state[2d]))
           unless on (namespace, name) openbao_backup_state
@@ -26,64 +81,73 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No manager makes backups of {{ $labels.namespace }}/{{ $labels.name }} any more."
-          description: "Its manager is down, or its document is gone. If that is right, silence this for two days."
-      - alert: BaoBackupFailing
-        expr: openbao_backup_consecutive_failures >= 3
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $value }} backups of {{ $labels.namespace }}/{{ $labels.name }} failed in a row."
-          description: "The page on errors has a remedy for each reason."
-      - alert: BaoBackupManagerDown
-        expr: absent(openbao_backup_manager_ready == 1)
-        for: 10m
-        labels: {severity: critical}
-        annotations:
-          summary: "No manager of backups is ready, so nobody makes backups."
-          description: "Look at the manager's log, and at /readyz."
+          description: >-
+            Its manager is down, or its document is gone. If that is intended, silence this for two days.
       - alert: BaoBackupRetentionFailing
-        expr: openbao_backup_retention_enforced == 0
+        expr: openbao_backup_finding{code=~"RetentionFailed|BackupsMissing"}
         for: 1h
-        labels: {severity: warning}
         annotations:
           summary: "Too many or too few backups of {{ $labels.namespace }}/{{ $labels.name }} are kept."
-          description: "The condition RetentionEnforced says what could not be deleted, or what was deleted by others."
+          description: >-
+            With `RetentionFailed`, allow the runs to delete. With `BackupsMissing`, something else deletes
+            backups: check the bucket's lifecycle rules.
       - alert: BaoBackupHoldsLess
-        expr: openbao_backup_inventory_dropped == 1
+        expr: openbao_backup_finding{code="InventoryDropped"}
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} has lost much of its data, and the newest backups lack it."
-          description: "The condition InventoryDropped names the backup. Look with bao-backup diff, then bao-backup accept."
+          description: >-
+            `bao-backup diff` shows the loss. Restore what is missing, or run `bao-backup accept`. Until then,
+            retention keeps the older backups.
       - alert: BaoBackupDamaged
-        # Only with spec.backup.scrub.
-        expr: openbao_backup_scrub_success == 0
-        labels: {severity: critical}
+        expr: openbao_backup_finding{code="ScrubFailed", severity="critical"}
         annotations:
-          summary: "A backup of {{ $labels.namespace }}/{{ $labels.name }} may be damaged."
-          description: "The condition BackupsVerified names it. Take another backup, and keep the older ones."
+          summary: "A backup of {{ $labels.namespace }}/{{ $labels.name }} is damaged."
+          description: >-
+            `bao-backup list` shows which. Take another backup, keep the older ones, and run
+            `bao-backup verify --all`.
+      - alert: BaoBackupNotVerified
+        expr: openbao_backup_finding{code=~"ScrubFailed|ScrubOverdue", severity="warning"}
+        annotations:
+          summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} were not read again in time."
+          description: >-
+            No damage is known: the scrub did not run, or did not finish. `bao-backup status` shows why, and
+            `bao-backup scrub` runs one now.
       - alert: BaoBackupNotPruned
-        # Only with a retention that has credentials of its own.
-        expr: openbao_backup_prune_success == 0
-        labels: {severity: warning}
+        expr: openbao_backup_finding{code=~"PruneFailed|PruneOverdue"}
         annotations:
           summary: "Old backups of {{ $labels.namespace }}/{{ $labels.name }} are not deleted."
-          description: "The condition BackupsPruned has the reason."
+          description: >-
+            `bao-backup status` shows why. Check the credentials that prune, then `bao-backup prune --dry-run`.
       - alert: BaoBackupNotCopied
-        # Only with spec.backup.copy.
-        expr: openbao_backup_copy_success == 0
-        labels: {severity: warning}
+        expr: openbao_backup_finding{code=~"CopyFailed|CopyOverdue"}
         annotations:
-          summary: "The second target of {{ $labels.namespace }}/{{ $labels.name }} lacks backups."
-          description: "The condition BackupsCopied has the reason."
+          summary: "The secondary target of {{ $labels.namespace }}/{{ $labels.name }} lacks backups."
+          description: >-
+            `bao-backup status` shows why. `bao-backup check` tests the secondary target, and `bao-backup copy`
+            catches up.
       - alert: BaoRestoreNotProven
-        # Only with spec.backup.restoreTest.
-        expr: openbao_backup_drill_success == 0
-        labels: {severity: warning}
+        expr: openbao_backup_finding{code=~"DrillFailed|DrillOverdue|KeysNotProven"}
         annotations:
-          summary: "The last restore drill of {{ $labels.namespace }}/{{ $labels.name }} failed, or is too old."
-          description: "The condition RestoreProven has the reason."
+          summary: "Nothing shows that {{ $labels.namespace }}/{{ $labels.name }} can be restored: {{ $labels.code }}."
+          description: >-
+            The last drill failed or is too old: run `bao-backup drill --verbose`. With `KeysNotProven`, the known
+            unseal keys may not open the newest backup: run `bao-backup prove` on it.
+      - alert: BaoBackupNeedsAttention
+        # Every finding that no alert above has, also those of later releases.
+        expr: >-
+          openbao_backup_finding{code!~"Backup(Overdue|Failing|sMissing)|CredentialExpiring|InventoryDropped",
+          code!~"InvalidDocument|NotConfigured|LoginMissing|ProbableMistake|CheckFailed|KeysNotProven",
+          code!~"(Retention|Scrub|Drill|Copy|Prune)(Failed|Overdue)"}
+        for: 1h
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} has the finding {{ $labels.code }}."
+          description: >-
+            Any other finding, such as a suspended schedule. `bao-backup status` shows it with its remedy.
       - alert: BaoRestoreNeedsSomebody
         expr: increase(openbao_restore_unknown_total[1h]) + increase(openbao_restore_sealed_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "A restore into {{ $labels.namespace }}/{{ $labels.name }} waits for a person."
-          description: "The server is sealed, or nobody knows whose data it holds. The restore's status says what to do."
+          description: >-
+            The server is sealed, or nobody knows whose data it holds. The restore's status says what to do.

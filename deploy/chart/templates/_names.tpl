@@ -53,18 +53,22 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 
 {{/* What the manager may do with each namespace that it looks after. No verb on Secrets, ever. */}}
 {{- define "bao-backup.rules" -}}
-- apiGroups: [openbao.org]
+- apiGroups: [openbao.org, kubebao.org]
   resources: [openbaoclusters]
   verbs: [get, list, watch, patch]
-- apiGroups: [openbao.org]
+- apiGroups: [openbao.org, kubebao.org]
   resources: [openbaoclusters/status]
   verbs: [patch]
-- apiGroups: [openbao.org]
+- apiGroups: [openbao.org, kubebao.org]
   resources: [openbaorestores]
   verbs: [get, list, watch]
-- apiGroups: [openbao.org]
+- apiGroups: [openbao.org, kubebao.org]
   resources: [openbaorestores/status]
   verbs: [patch]
+# Its memory of a cluster, where the CRD is another operator's.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [get, list, create, patch]
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, list, watch, create, patch, delete]
@@ -91,6 +95,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- end -}}
 {{- if .Values.allNamespaces -}}
 []
+{{- else if and .Release.IsUpgrade (not .Values.namespaces) (kindIs "invalid" .Values.allNamespaces) -}}
+{{- include "bao-backup.installedNamespaces" . -}}
 {{- else -}}
 {{- default (list .Release.Namespace) .Values.namespaces | toJson -}}
 {{- end -}}

@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- /*
 The guards of the manager, again at the API server: `allowed` of the values says what documents may name. A
 document is refused when it is applied, and the manager's own account can make nothing but runs.
@@ -17,7 +18,7 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - apiGroups: [openbao.org]
+    - apiGroups: [openbao.org, kubebao.org]
       apiVersions: [v1alpha1]
       resources: [openbaoclusters, openbaorestores]
       operations: [CREATE, UPDATE]
@@ -162,13 +163,21 @@ spec:
       apiVersions: ["*"]
       resources: [networkpolicies]
       operations: [CREATE, UPDATE]
-    - apiGroups: [openbao.org]
+    - apiGroups: [openbao.org, kubebao.org]
       apiVersions: ["*"]
       resources: [openbaoclusters]
       operations: [UPDATE]
+    - apiGroups: [coordination.k8s.io]
+      apiVersions: ["*"]
+      resources: [leases]
+      operations: [CREATE, UPDATE]
   matchConditions:
   - name: is-the-manager
     expression: request.userInfo.username == {{ $account | squote }}
+  - name: is-no-election
+    expression: >-
+      request.resource.resource != 'leases' || request.namespace != {{ .Release.Namespace | squote }} ||
+      object.metadata.name != {{ include "bao-backup.name" . | squote }}
   variables:
   {{- include "bao-backup.allowed" . | nindent 2 }}
   - name: kind
@@ -185,13 +194,17 @@ spec:
   - expression: "!request.namespace.startsWith('kube-')"
     message: the manager of backups has nothing to do in this namespace
   - expression: >-
-      variables.kind == 'openbaoclusters' ||
+      variables.kind in ['openbaoclusters', 'leases'] ||
       ((request.operation == 'CREATE' || oldObject.metadata.?labels['app.kubernetes.io/managed-by'].orValue('') == 'bao-backup') &&
       (request.operation == 'DELETE' || object.metadata.?labels['app.kubernetes.io/managed-by'].orValue('') == 'bao-backup'))
     message: the manager of backups changes only objects of its own
   - expression: >-
+      variables.kind != 'leases' || (object.metadata.name.startsWith('bao-backup-memory-') &&
+      object.?spec.?holderIdentity.orValue('') == '')
+    message: expected the Lease with the memory of a cluster
+  - expression: >-
       variables.kind == 'openbaoclusters' || request.operation == 'DELETE' ||
-      object.metadata.?ownerReferences.orValue([]).exists(each, each.apiVersion.startsWith('openbao.org/'))
+      object.metadata.?ownerReferences.orValue([]).exists(each, each.apiVersion.matches('^(openbao|kubebao)[.]org/'))
     message: expected an owner, the document that the object belongs to
   - expression: variables.kind != 'openbaoclusters' || object.spec == oldObject.spec
     message: the manager of backups does not change what documents ask for

@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- /* As they are in the folder: read as values, their large numbers would become fractions. */ -}}
 {{- if .Values.crds.install }}
 {{- $metadata := "\nmetadata:" }}

@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- if and (not .Values.lease.enabled) (gt (int .Values.replicas) 1) }}
 {{- fail "replicas: expected 1 or 0 without the Lease; or set lease.enabled to true" }}
 {{- end }}
@@ -61,6 +62,9 @@ spec:
         args:
         - operator
         - --listen=0.0.0.0:{{ .Values.metrics.port }}
+        {{- if .Values.metrics.page }}
+        - --page
+        {{- end }}
         - --log-format={{ .Values.logFormat }}
         - {{ printf "--image=%s" (default $image .Values.run.image) | quote }}
         - --image-pull-policy={{ default .Values.image.pullPolicy .Values.run.pullPolicy }}
@@ -76,6 +80,7 @@ spec:
         - --lease-name={{ include "bao-backup.name" . }}
         {{- else }}
         - --no-lease
+        - --notify-config-map={{ include "bao-backup.name" . }}-notifications
         {{- end }}
         {{- if not .Values.networkPolicy.runs }}
         - --no-network-policy
@@ -91,6 +96,11 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        {{- if .Values.notify.secret }}
+        # A variable, so that `bao-backup notify test` in the pod finds the receivers, too.
+        - name: BAO_BACKUP_NOTIFY_FILE
+          value: /etc/bao-backup/notify
+        {{- end }}
         {{- with .Values.audience }}
         - name: OPENBAO_JWT_AUDIENCE
           value: {{ . | quote }}
@@ -125,7 +135,17 @@ spec:
         volumeMounts:
         - name: tmp
           mountPath: /tmp
+        {{- if .Values.notify.secret }}
+        - name: notify
+          mountPath: /etc/bao-backup/notify
+          readOnly: true
+        {{- end }}
       volumes:
+      {{- with .Values.notify.secret }}
+      # A missing Secret is a finding, and stops no backup.
+      - name: notify
+        secret: {secretName: {{ . | quote }}, optional: true}
+      {{- end }}
       - name: tmp
         emptyDir: {sizeLimit: 16Mi}
       {{- with .Values.nodeSelector }}

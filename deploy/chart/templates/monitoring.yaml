@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- if .Values.metrics.alerts }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

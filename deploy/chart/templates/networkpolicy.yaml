@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- if or .Values.networkPolicy.metrics .Values.networkPolicy.manager }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -26,5 +27,8 @@ spec:
   - ports:
     - {protocol: TCP, port: 443}
     - {protocol: TCP, port: 6443}
+    {{- range .Values.notify.ports }}
+    - {protocol: TCP, port: {{ int . }}}
+    {{- end }}
   {{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- $name := include "bao-backup.name" . }}
 {{- $labels := include "bao-backup.labels" . }}
 {{- $account := include "bao-backup.serviceAccount" . }}

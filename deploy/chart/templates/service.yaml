@@ -1,3 +1,4 @@
+{{- include "bao-backup.defaults" . -}}
 {{- if and .Values.metrics.serviceMonitor (not .Values.metrics.service) }}
 {{- fail "metrics.serviceMonitor: expected only with metrics.service, which it scrapes" }}
 {{- end }}

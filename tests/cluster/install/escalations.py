@@ -8,12 +8,18 @@ from typing import Any
 
 from tests.adapters.kubernetes.manifests.expected import drill_job, expected
 
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
+from bao_backup.adapters.kubernetes.cache.memory import lease_of
+
 Object = dict[str, Any]
 Change = Callable[[Object], object]
 
 #: The ServiceAccount, NetworkPolicy and Job of an ordinary backup, as the manager makes them.
 ACCOUNT, POLICY, JOB = expected("managed")
 DRILL = drill_job()
+_MOVED = {"namespace": "vault", "name": "prod", "uid": "1", "resourceVersion": "1"}
+#: The Lease with the memory of a cluster in the operator's newer group.
+MEMORY = lease_of(CachedCluster.of({"apiVersion": "kubebao.org/v1alpha1", "metadata": _MOVED}), "{}")
 
 
 def pod(job: Object) -> Object:
@@ -111,9 +117,20 @@ ACCOUNTS: dict[str, Change] = {
     "somebody else's name": lambda account: account["metadata"].update(name="payments"),
     "a mounted token": lambda account: account.update(automountServiceAccountToken=True),
 }
+#: Changes to that Lease.
+MEMORIES: dict[str, Change] = {
+    "another program's Lease": lambda lease: lease["metadata"].update(name="payments-leader"),
+    "a holder": lambda lease: lease.update(spec={"holderIdentity": "me"}),
+}
 ESCALATIONS = [
     (body, what, change)
-    for body, changes in ((JOB, JOBS), (DRILL, DRILLS), (POLICY, POLICIES), (ACCOUNT, ACCOUNTS))
+    for body, changes in (
+        (JOB, JOBS),
+        (DRILL, DRILLS),
+        (POLICY, POLICIES),
+        (ACCOUNT, ACCOUNTS),
+        (MEMORY, MEMORIES),
+    )
     for what, change in changes.items()
 ]
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import pytest
 from tests.adapters.kubernetes.manifests.expected import RESTORES, expected
 from tests.cluster.crds.server import with_our_crds
-from tests.cluster.install.escalations import ACCOUNT, ESCALATIONS, JOB, JOBS, POLICY, Change, changed
+from tests.cluster.install.escalations import ACCOUNT, ESCALATIONS, JOB, MEMORY, POLICY, Change, changed
 from tests.core.admission.cases import ADMITTED, REFUSED, REFUSED_RESTORES
 from tests.core.documents.samples import document, restore_document
 from tests.deploy.rendering import Object, render, the_only
@@ -36,12 +37,12 @@ class Guarded(NamedTuple):
         """The API server's refusal of the object. Empty if it would be accepted."""
         body = json.loads(json.dumps(what))
         body["metadata"]["namespace"] = namespace
-        who = ("--as", user) if user else ()
-        try:
-            self.plane.kubectl("create", *who, "--dry-run=server", "-f", "-", stdin=json.dumps(body))
-        except HarnessError as error:
-            return str(error)
-        return ""
+        api = "api/v1" if body["apiVersion"] == "v1" else f"apis/{body['apiVersion']}"
+        resource = re.sub("y$", "ie", body["kind"].lower()) + "s"
+        path = f"/{api}/namespaces/{namespace}/{resource}?dryRun=All&fieldValidation=Strict"
+        answer = self.plane.request("POST", path, body, user=user)
+        assert answer.status != 404, path
+        return "" if answer.status == 201 else str(answer.json()["message"])
 
 
 @pytest.fixture(scope="module")
@@ -61,13 +62,16 @@ def guarded(control_plane: ControlPlane) -> Iterator[Guarded]:
     control_plane.apply(objects)
     account = the_only(objects, "ServiceAccount")["metadata"]["name"]
     found = Guarded(control_plane, f"system:serviceaccount:{OWN}:{account}")
+
+    def refusals() -> Iterator[str]:
+        """Each policy comes into force on its own."""
+        yield found.refusal(document(REFUSED[0][0]))
+        yield found.refusal(restore_document(REFUSED_RESTORES[0][0]))
+        for body, _, change in ESCALATIONS:
+            yield found.refusal(changed(body, change), user=found.manager)
+
     wait_until(
-        "the policies",
-        lambda: (
-            found.refusal(document({"spec.backup.image": "x"})) != ""
-            and found.refusal(changed(JOB, JOBS["a privileged account"]), user=found.manager) != ""
-        ),
-        seconds=60,
+        "the policies", lambda: all("ValidatingAdmissionPolicy" in each for each in refusals()), seconds=60
     )
     yield found
     listed = {"apiVersion": "v1", "kind": "List", "items": objects}
@@ -109,7 +113,7 @@ def test_what_is_there_can_still_be_labelled(guarded: Guarded) -> None:
         plane.delete("openbaoclusters", "old", TEAM)
 
 
-@pytest.mark.parametrize("body", [ACCOUNT, POLICY, JOB], ids=["account", "policy", "job"])
+@pytest.mark.parametrize("body", [ACCOUNT, POLICY, JOB, MEMORY], ids=["account", "policy", "job", "memory"])
 def test_the_manager_makes_a_backup_s_objects(guarded: Guarded, body: Object) -> None:
     """The policies allow them unchanged."""
     assert guarded.refusal(body, user=guarded.manager) == ""

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from tests.deploy.rendering import CHART, IMAGE, Values, call_helm
+from tests.deploy.installs import RIGHTS
+from tests.deploy.rendering import CHART, IMAGE, Values, call_helm, rights_of
 from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.upgrades.releases import RELEASES
 
 pytestmark = pytest.mark.servers
 
@@ -14,6 +16,8 @@ NAMESPACE, TEAM = "bao-backup-release", "release-team"
 CRDS = ("openbaoclusters.openbao.org", "openbaorestores.openbao.org")
 #: Nothing is waited for, since there need be no node.
 NO_PODS: Values = IMAGE | {"replicas": 0, "allNamespaces": True}
+#: Where another test has applied the definitions, the release takes them over.
+TAKE_OVER = ("--take-ownership", "--force-conflicts")
 
 
 class Release:
@@ -54,8 +58,7 @@ def release(control_plane: ControlPlane) -> Iterator[Release]:
 
 def test_a_release_is_installed_changed_and_removed(release: Release) -> None:
     """The definitions stay when it goes: with them would go every document."""
-    # Where another test has applied the definitions, the release takes them over.
-    code, said = release.install("bao-backup", NO_PODS, "--take-ownership", "--force-conflicts")
+    code, said = release.install("bao-backup", NO_PODS, *TAKE_OVER)
     assert code == 0, said
     assert release.has("deployment", "bao-backup")
     assert release.has("clusterrole", "bao-backup")
@@ -73,6 +76,64 @@ def test_a_release_is_installed_changed_and_removed(release: Release) -> None:
     assert not release.has("deployment", "bao-backup")
     assert not release.has("role", "bao-backup", TEAM)
     assert all(release.has("crd", crd) for crd in CRDS)
+
+
+def scope(release):
+    """The manager's namespaces, and whether it has rights in all of them, and in the team's."""
+    (container,) = release.plane.find("deployment", "bao-backup", NAMESPACE)["spec"]["template"]["spec"][
+        "containers"
+    ]
+    given = [each.partition("=")[2] for each in container["args"] if each.startswith("--namespace=")]
+    return (
+        given,
+        release.has("clusterrolebinding", "bao-backup"),
+        release.has("rolebinding", "bao-backup", TEAM),
+    )
+
+
+EVERYWHERE, OWN, OF_TEAM = ([], True, False), ([NAMESPACE], False, False), ([TEAM], False, True)
+LEAST = IMAGE | {"replicas": 0, "crds": {"install": False}}
+#: The earlier chart and its values; then upgrades: arguments, values, and the scope afterwards.
+UPGRADES = {
+    "all namespaces by default": (
+        ("22c81dbb", LEAST),
+        [((), LEAST, EVERYWHERE), ((), LEAST, EVERYWHERE), ((), LEAST | {"allNamespaces": False}, OWN)],
+    ),
+    "reused values": (
+        ("22c81dbb", LEAST),
+        [(("--reuse-values",), {}, EVERYWHERE), (("--reuse-values",), {"namespaces": [TEAM]}, OF_TEAM)],
+    ),
+    "values that are forgotten": (
+        ("071aebba", IMAGE | {"replicas": 0, "namespaces": [TEAM]}),
+        [((), IMAGE | {"replicas": 0}, OF_TEAM)],
+    ),
+}
+
+
+@pytest.mark.parametrize("case", UPGRADES)
+def test_an_upgrade_keeps_the_scope_unless_it_names_another(release, case):
+    """From the charts of earlier commits. The first one managed all namespaces by default."""
+    (commit, values), upgrades = UPGRADES[case]
+    earlier = str(RELEASES / commit / "chart.tgz")
+    code, said = release.call("install", "bao-backup", earlier, *TAKE_OVER, values=values)
+    assert code == 0, said
+    for arguments, values, expected in upgrades:
+        code, said = release.call("upgrade", "bao-backup", str(CHART), *arguments, values=values)
+        assert code == 0, said
+        assert scope(release) == expected
+        namespaces = expected[0]
+        role = release.plane.get("role" if namespaces else "clusterrole", "bao-backup", *namespaces)
+        assert rights_of(role["rules"]) == RIGHTS, "those of today, whatever the values were"
+
+
+def test_an_upgrade_that_finds_no_scope_names_the_values(release):
+    """Somebody has deleted the Deployment."""
+    assert release.install("bao-backup", LEAST | {"allNamespaces": True})[0] == 0
+    release.plane.kubectl("delete", "deployment", "bao-backup", "--namespace", NAMESPACE)
+    code, said = release.call("upgrade", "bao-backup", str(CHART), values=LEAST)
+    assert code != 0
+    assert "set `namespaces`, or `allNamespaces`" in said
+    assert release.has("clusterrolebinding", "bao-backup")
 
 
 def test_definitions_that_are_somebody_elses_are_left_alone(release: Release) -> None:

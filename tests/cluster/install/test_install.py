@@ -40,6 +40,15 @@ class Namespaces(NamedTuple):
             stdin=json.dumps(listed),
         )
 
+    def install(self, objects: Sequence[Object]) -> None:
+        """Apply an installation, and wait until the rights of each of its roles are in force."""
+        self.apply(objects)
+        for role in (*of_kind(objects, "Role"), *of_kind(objects, "ClusterRole")):
+            rule, namespace = role["rules"][-1], role["metadata"].get("namespace", "")
+            right = (rule["apiGroups"][0], rule["resources"][0], rule["verbs"][0])
+            names = rule.get("resourceNames", [])[:1]
+            self.control_plane.until_allowed(manager_of(objects), right, namespace, *names)
+
     def remove(self, objects: Sequence[Object]) -> None:
         """Take back what `apply` sent."""
         listed = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
@@ -106,7 +115,7 @@ def installed(namespaces: Namespaces, request: pytest.FixtureRequest) -> Iterato
     """The objects of an installation for all namespaces, and of one for a single namespace."""
     chosen = {"namespaces": [LOOKED_AFTER]} if request.param == "narrow" else {"allNamespaces": True}
     objects = render({**chosen, "crds": {"install": False}, "replicas": 0}, release=request.param)
-    namespaces.apply(objects)
+    namespaces.install(objects)
     yield objects
     namespaces.remove(objects)
 
@@ -173,7 +182,7 @@ def test_with_named_namespaces_nothing_is_of_the_whole_cluster(namespaces: Names
     """No ClusterRole, no binding of one, and no right in a namespace that is not named."""
     values = {"namespaces": [LOOKED_AFTER, "team-b"], "crds": {"install": False}, "replicas": 0}
     objects = render(values, release="several")
-    namespaces.apply(objects)
+    namespaces.install(objects)
     try:
         bindings = namespaces.control_plane.kubectl("get", "clusterrolebindings", "-o", "json")
         manager = the_only(objects, "ServiceAccount")["metadata"]["name"]

@@ -41,6 +41,12 @@ spec:
     - name: Age
       type: date
       jsonPath: .metadata.creationTimestamp
+    - name: Ready
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].status
+    - name: Reason
+      type: string
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
     - name: Backup Ready
       type: string
       jsonPath: .status.backup.conditions[?(@.type=="BackupReady")].reason
@@ -86,12 +92,12 @@ spec:
                     : '''') == (has(self.target.pathPrefix) ? self.target.pathPrefix : '''')'
                   message: 'expected no other target.pathPrefix than that of the backups: copies keep their keys'
                   fieldPath: .copy
-                - rule: '!has(self.copy) || !(((((has(self.copy) ? self.copy.target.provider : '''') == self.target.provider
-                    && (has(self.copy) && has(self.copy.target.endpoint) ? self.copy.target.endpoint : '''') ==
-                    (has(self.target.endpoint) ? self.target.endpoint : '''')) && (has(self.copy) && has(self.copy.target.bucket)
-                    ? self.copy.target.bucket : '''') == (has(self.target.bucket) ? self.target.bucket : ''''))
-                    && (has(self.copy) && has(self.copy.target.azure) ? self.copy.target.azure.storageAccount :
-                    '''') == (has(self.target.azure) ? self.target.azure.storageAccount : '''')) && (has(self.copy)
+                - rule: '!has(self.copy) || !(((((has(self.copy) ? self.copy.target.provider.lowerAscii() : '''')
+                    == self.target.provider.lowerAscii() && (has(self.copy) && has(self.copy.target.endpoint) ?
+                    self.copy.target.endpoint : '''') == (has(self.target.endpoint) ? self.target.endpoint : ''''))
+                    && (has(self.copy) && has(self.copy.target.bucket) ? self.copy.target.bucket : '''') == (has(self.target.bucket)
+                    ? self.target.bucket : '''')) && (has(self.copy) && has(self.copy.target.azure) ? self.copy.target.azure.storageAccount
+                    : '''') == (has(self.target.azure) ? self.target.azure.storageAccount : '''')) && (has(self.copy)
                     && has(self.copy.target.path) ? self.copy.target.path : '''') == (has(self.target.path) ? self.target.path
                     : ''''))'
                   message: expected another bucket or folder than that of the backups
@@ -100,8 +106,8 @@ spec:
                   message: expected one login, and there is auth beside it
                   fieldPath: .jwtAuthRole
                 - rule: '!(has(self.tokenSecretRef) && has(self.tokenSecretRef.name) && self.tokenSecretRef.name
-                    != '''') || !has(self.auth) && !(has(self.jwtAuthRole) && self.jwtAuthRole != '''')'
-                  message: expected one login, and there is auth or jwtAuthRole beside it
+                    != '''') || !has(self.auth)'
+                  message: expected one login, and there is auth beside it
                   fieldPath: .tokenSecretRef
                 - rule: '!self.schedule.matches(r''^ *(CRON_)?TZ='') || !has(self.timeZone) || self.timeZone ==
                     ''UTC'' || (has(self.timeZone) && self.schedule.contains(''TZ='' + self.timeZone + '' ''))'
@@ -118,58 +124,75 @@ spec:
                         @]+(?: +[^ ]+){4}) *)$'')'
                       message: expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily,
                         @weekly, @monthly, @yearly, or "@every 5m"
+                    - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every
+                        +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                        +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                        +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                        +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                        +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                        *$'')'
+                      message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12 or JAN-DEC,
+                        day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every 5m"
                   target:
                     description: Where backups go.
                     type: object
                     x-kubernetes-validations:
-                    - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'gcs', 'azure']
+                    - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS', 'Gcs',
+                        'azure', 'AZURE', 'Azure']
                       message: expected the folder, for provider file
                       fieldPath: .path
-                    - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'gcs', 'azure'])
+                    - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs', 'GCS',
+                        'Gcs', 'azure', 'AZURE', 'Azure'])
                       message: expected a text that is not empty, and it is missing
                       fieldPath: .bucket
-                    - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider == ''s3'''
+                    - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                       message: expected only with provider s3
                       fieldPath: .roleArn
-                    - rule: '!has(self.s3) || self.provider == ''s3'''
+                    - rule: '!has(self.s3) || self.provider in [''s3'', ''S3'']'
                       message: expected only with provider s3
                       fieldPath: .s3
-                    - rule: '!(self.provider == ''s3'') || !(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'',
-                        ''GLACIER''])'
+                    - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
+                        in [''DEEP_ARCHIVE'', ''GLACIER''])'
                       message: 'expected a class that can be read at once: receipts, verify and restore read it'
                       fieldPath: .storageClass
-                    - rule: '!has(self.gcs) || self.provider == ''gcs'''
+                    - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                       message: expected only with provider gcs
                       fieldPath: .gcs
-                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider == ''gcs'')'
+                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
+                        ''Gcs''])'
                       message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
                       fieldPath: .tags
-                    - rule: '!has(self.azure) || self.provider == ''azure'''
+                    - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                       message: expected only with provider azure
                       fieldPath: .azure
-                    - rule: '!(self.provider == ''azure'') || !(has(self.storageClass) && self.storageClass in [''Archive'',
-                        ''archive''])'
+                    - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass) &&
+                        self.storageClass in [''Archive'', ''archive''])'
                       message: 'expected a class that can be read at once: receipts, verify and restore read it'
                       fieldPath: .storageClass
-                    - rule: '!(has(self.path) && self.path != '''') || self.provider == ''file'''
+                    - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'', ''File'']'
                       message: expected only with provider file
                       fieldPath: .path
-                    - rule: '!(has(self.requireMount) && self.requireMount) || self.provider == ''file'''
+                    - rule: '!(has(self.requireMount) && self.requireMount) || self.provider in [''file'', ''FILE'',
+                        ''File'']'
                       message: expected only with provider file
                       fieldPath: .requireMount
-                    - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider == ''file'')'
+                    - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in [''file'',
+                        ''FILE'', ''File''])'
                       message: 'expected none with provider file: a folder has no such option'
                       fieldPath: .storageClass
-                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider == ''file'')'
+                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
+                        ''File''])'
                       message: 'expected none with provider file: a folder has no such option'
                       fieldPath: .tags
-                    - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider == ''file'')'
+                    - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
+                        ''FILE'', ''File''])'
                       message: 'expected none with provider file: a folder has no such option'
                       fieldPath: .metadata
-                    - rule: '!has(self.objectLock) || !(self.provider == ''file'')'
+                    - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
                       message: 'expected none with provider file: files cannot be locked; use snapshots of the volume'
                       fieldPath: .objectLock
-                    - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider == ''file'')'
+                    - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
+                        ''File''])'
                       message: 'expected none with provider file: nothing is sent'
                       fieldPath: .proxy
                     - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
@@ -207,6 +230,13 @@ spec:
                         - gcs
                         - azure
                         - file
+                        - S3
+                        - GCS
+                        - Gcs
+                        - AZURE
+                        - Azure
+                        - FILE
+                        - File
                         description: Kind of storage.
                         default: s3
                       endpoint:
@@ -255,8 +285,11 @@ spec:
                               message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                             default: ''
                       partSize:
-                        type: integer
-                        format: int64
+                        x-kubernetes-int-or-string: true
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 5242880
                         maximum: 5368709120
                         description: Bytes of each part of an upload.
@@ -314,6 +347,10 @@ spec:
                             enum:
                             - GOVERNANCE
                             - COMPLIANCE
+                            - governance
+                            - Governance
+                            - compliance
+                            - Compliance
                             description: 'COMPLIANCE: nobody can end the lock early.'
                           days:
                             type: integer
@@ -329,8 +366,11 @@ spec:
                         - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
                           message: expected a URL like "http://proxy.example.com:3128", without user name or path
                       maxBytesPerSecond:
-                        type: integer
-                        format: int64
+                        x-kubernetes-int-or-string: true
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 65536
                         maximum: 1099511627776
                         description: 'Average bandwidth limit of an upload. Default: no limit.'
@@ -368,13 +408,13 @@ spec:
                         description: Provider s3 only.
                         type: object
                         x-kubernetes-validations:
-                        - rule: '!(has(self.sse) && self.sse == ''SSE-C'')'
+                        - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
                           message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have to be
                             beside each request, in whatever lists, verifies or restores, and a backup is lost with
                             it'
                           fieldPath: .sse
                         - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse in
-                            [''aws:kms'', ''aws:kms:dsse'']'
+                            [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'', ''Aws:kms:dsse'']'
                           message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
                           fieldPath: .sse
                         - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
@@ -394,6 +434,17 @@ spec:
                           message: expected a URL with https
                           fieldPath: .stsEndpoint
                         properties:
+                          region:
+                            type: string
+                            maxLength: 64
+                            description: 'Wins over the target''s region; empty: the default region.'
+                          usePathStyle:
+                            type: boolean
+                            description: Wins over the target's usePathStyle.
+                          roleArn:
+                            type: string
+                            maxLength: 2048
+                            description: 'Wins over the target''s roleArn; empty: no role.'
                           sse:
                             type: string
                             enum:
@@ -401,6 +452,14 @@ spec:
                             - aws:kms
                             - aws:kms:dsse
                             - SSE-C
+                            - aes256
+                            - Aes256
+                            - AWS:KMS
+                            - Aws:kms
+                            - AWS:KMS:DSSE
+                            - Aws:kms:dsse
+                            - sse-c
+                            - Sse-c
                             description: Server-side encryption of the objects.
                           kmsKeyId:
                             type: string
@@ -425,6 +484,10 @@ spec:
                             enum:
                             - SHA256
                             - CRC64NVME
+                            - sha256
+                            - Sha256
+                            - crc64nvme
+                            - Crc64nvme
                             description: What the store compares and keeps for each part, beside the request's signature.
                           stsEndpoint:
                             type: string
@@ -504,6 +567,120 @@ spec:
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9_+-]+(?:/[A-Za-z0-9_+-]+)*)$')
                       message: expected a name of the IANA time zone database, as "UTC" or "Europe/Berlin"
+                    - rule: self.matches(r'^(?:posix|right)/') || self in ['Africa/Abidjan', 'Africa/Accra', 'Africa/Addis_Ababa',
+                        'Africa/Algiers', 'Africa/Asmara', 'Africa/Asmera', 'Africa/Bamako', 'Africa/Bangui', 'Africa/Banjul',
+                        'Africa/Bissau', 'Africa/Blantyre', 'Africa/Brazzaville', 'Africa/Bujumbura', 'Africa/Cairo',
+                        'Africa/Casablanca', 'Africa/Ceuta', 'Africa/Conakry', 'Africa/Dakar', 'Africa/Dar_es_Salaam',
+                        'Africa/Djibouti', 'Africa/Douala', 'Africa/El_Aaiun', 'Africa/Freetown', 'Africa/Gaborone',
+                        'Africa/Harare', 'Africa/Johannesburg', 'Africa/Juba', 'Africa/Kampala', 'Africa/Khartoum',
+                        'Africa/Kigali', 'Africa/Kinshasa', 'Africa/Lagos', 'Africa/Libreville', 'Africa/Lome',
+                        'Africa/Luanda', 'Africa/Lubumbashi', 'Africa/Lusaka', 'Africa/Malabo', 'Africa/Maputo',
+                        'Africa/Maseru', 'Africa/Mbabane', 'Africa/Mogadishu', 'Africa/Monrovia', 'Africa/Nairobi',
+                        'Africa/Ndjamena', 'Africa/Niamey', 'Africa/Nouakchott', 'Africa/Ouagadougou', 'Africa/Porto-Novo',
+                        'Africa/Sao_Tome', 'Africa/Timbuktu', 'Africa/Tripoli', 'Africa/Tunis', 'Africa/Windhoek',
+                        'America/Adak', 'America/Anchorage', 'America/Anguilla', 'America/Antigua', 'America/Araguaina',
+                        'America/Argentina/Buenos_Aires', 'America/Argentina/Catamarca', 'America/Argentina/ComodRivadavia',
+                        'America/Argentina/Cordoba', 'America/Argentina/Jujuy', 'America/Argentina/La_Rioja', 'America/Argentina/Mendoza',
+                        'America/Argentina/Rio_Gallegos', 'America/Argentina/Salta', 'America/Argentina/San_Juan',
+                        'America/Argentina/San_Luis', 'America/Argentina/Tucuman', 'America/Argentina/Ushuaia',
+                        'America/Aruba', 'America/Asuncion', 'America/Atikokan', 'America/Atka', 'America/Bahia',
+                        'America/Bahia_Banderas', 'America/Barbados', 'America/Belem', 'America/Belize', 'America/Blanc-Sablon',
+                        'America/Boa_Vista', 'America/Bogota', 'America/Boise', 'America/Buenos_Aires', 'America/Cambridge_Bay',
+                        'America/Campo_Grande', 'America/Cancun', 'America/Caracas', 'America/Catamarca', 'America/Cayenne',
+                        'America/Cayman', 'America/Chicago', 'America/Chihuahua', 'America/Ciudad_Juarez', 'America/Coral_Harbour',
+                        'America/Cordoba', 'America/Costa_Rica', 'America/Coyhaique', 'America/Creston', 'America/Cuiaba',
+                        'America/Curacao', 'America/Danmarkshavn', 'America/Dawson', 'America/Dawson_Creek', 'America/Denver',
+                        'America/Detroit', 'America/Dominica', 'America/Edmonton', 'America/Eirunepe', 'America/El_Salvador',
+                        'America/Ensenada', 'America/Fort_Nelson', 'America/Fort_Wayne', 'America/Fortaleza', 'America/Glace_Bay',
+                        'America/Godthab', 'America/Goose_Bay', 'America/Grand_Turk', 'America/Grenada', 'America/Guadeloupe',
+                        'America/Guatemala', 'America/Guayaquil', 'America/Guyana', 'America/Halifax', 'America/Havana',
+                        'America/Hermosillo', 'America/Indiana/Indianapolis', 'America/Indiana/Knox', 'America/Indiana/Marengo',
+                        'America/Indiana/Petersburg', 'America/Indiana/Tell_City', 'America/Indiana/Vevay', 'America/Indiana/Vincennes',
+                        'America/Indiana/Winamac', 'America/Indianapolis', 'America/Inuvik', 'America/Iqaluit',
+                        'America/Jamaica', 'America/Jujuy', 'America/Juneau', 'America/Kentucky/Louisville', 'America/Kentucky/Monticello',
+                        'America/Knox_IN', 'America/Kralendijk', 'America/La_Paz', 'America/Lima', 'America/Los_Angeles',
+                        'America/Louisville', 'America/Lower_Princes', 'America/Maceio', 'America/Managua', 'America/Manaus',
+                        'America/Marigot', 'America/Martinique', 'America/Matamoros', 'America/Mazatlan', 'America/Mendoza',
+                        'America/Menominee', 'America/Merida', 'America/Metlakatla', 'America/Mexico_City', 'America/Miquelon',
+                        'America/Moncton', 'America/Monterrey', 'America/Montevideo', 'America/Montreal', 'America/Montserrat',
+                        'America/Nassau', 'America/New_York', 'America/Nipigon', 'America/Nome', 'America/Noronha',
+                        'America/North_Dakota/Beulah', 'America/North_Dakota/Center', 'America/North_Dakota/New_Salem',
+                        'America/Nuuk', 'America/Ojinaga', 'America/Panama', 'America/Pangnirtung', 'America/Paramaribo',
+                        'America/Phoenix', 'America/Port-au-Prince', 'America/Port_of_Spain', 'America/Porto_Acre',
+                        'America/Porto_Velho', 'America/Puerto_Rico', 'America/Punta_Arenas', 'America/Rainy_River',
+                        'America/Rankin_Inlet', 'America/Recife', 'America/Regina', 'America/Resolute', 'America/Rio_Branco',
+                        'America/Rosario', 'America/Santa_Isabel', 'America/Santarem', 'America/Santiago', 'America/Santo_Domingo',
+                        'America/Sao_Paulo', 'America/Scoresbysund', 'America/Shiprock', 'America/Sitka', 'America/St_Barthelemy',
+                        'America/St_Johns', 'America/St_Kitts', 'America/St_Lucia', 'America/St_Thomas', 'America/St_Vincent',
+                        'America/Swift_Current', 'America/Tegucigalpa', 'America/Thule', 'America/Thunder_Bay',
+                        'America/Tijuana', 'America/Toronto', 'America/Tortola', 'America/Vancouver', 'America/Virgin',
+                        'America/Whitehorse', 'America/Winnipeg', 'America/Yakutat', 'America/Yellowknife', 'Antarctica/Casey',
+                        'Antarctica/Davis', 'Antarctica/DumontDUrville', 'Antarctica/Macquarie', 'Antarctica/Mawson',
+                        'Antarctica/McMurdo', 'Antarctica/Palmer', 'Antarctica/Rothera', 'Antarctica/South_Pole',
+                        'Antarctica/Syowa', 'Antarctica/Troll', 'Antarctica/Vostok', 'Arctic/Longyearbyen', 'Asia/Aden',
+                        'Asia/Almaty', 'Asia/Amman', 'Asia/Anadyr', 'Asia/Aqtau', 'Asia/Aqtobe', 'Asia/Ashgabat',
+                        'Asia/Ashkhabad', 'Asia/Atyrau', 'Asia/Baghdad', 'Asia/Bahrain', 'Asia/Baku', 'Asia/Bangkok',
+                        'Asia/Barnaul', 'Asia/Beirut', 'Asia/Bishkek', 'Asia/Brunei', 'Asia/Calcutta', 'Asia/Chita',
+                        'Asia/Choibalsan', 'Asia/Chongqing', 'Asia/Chungking', 'Asia/Colombo', 'Asia/Dacca', 'Asia/Damascus',
+                        'Asia/Dhaka', 'Asia/Dili', 'Asia/Dubai', 'Asia/Dushanbe', 'Asia/Famagusta', 'Asia/Gaza',
+                        'Asia/Harbin', 'Asia/Hebron', 'Asia/Ho_Chi_Minh', 'Asia/Hong_Kong', 'Asia/Hovd', 'Asia/Irkutsk',
+                        'Asia/Istanbul', 'Asia/Jakarta', 'Asia/Jayapura', 'Asia/Jerusalem', 'Asia/Kabul', 'Asia/Kamchatka',
+                        'Asia/Karachi', 'Asia/Kashgar', 'Asia/Kathmandu', 'Asia/Katmandu', 'Asia/Khandyga', 'Asia/Kolkata',
+                        'Asia/Krasnoyarsk', 'Asia/Kuala_Lumpur', 'Asia/Kuching', 'Asia/Kuwait', 'Asia/Macao', 'Asia/Macau',
+                        'Asia/Magadan', 'Asia/Makassar', 'Asia/Manila', 'Asia/Muscat', 'Asia/Nicosia', 'Asia/Novokuznetsk',
+                        'Asia/Novosibirsk', 'Asia/Omsk', 'Asia/Oral', 'Asia/Phnom_Penh', 'Asia/Pontianak', 'Asia/Pyongyang',
+                        'Asia/Qatar', 'Asia/Qostanay', 'Asia/Qyzylorda', 'Asia/Rangoon', 'Asia/Riyadh', 'Asia/Saigon',
+                        'Asia/Sakhalin', 'Asia/Samarkand', 'Asia/Seoul', 'Asia/Shanghai', 'Asia/Singapore', 'Asia/Srednekolymsk',
+                        'Asia/Taipei', 'Asia/Tashkent', 'Asia/Tbilisi', 'Asia/Tehran', 'Asia/Tel_Aviv', 'Asia/Thimbu',
+                        'Asia/Thimphu', 'Asia/Tokyo', 'Asia/Tomsk', 'Asia/Ujung_Pandang', 'Asia/Ulaanbaatar', 'Asia/Ulan_Bator',
+                        'Asia/Urumqi', 'Asia/Ust-Nera', 'Asia/Vientiane', 'Asia/Vladivostok', 'Asia/Yakutsk', 'Asia/Yangon',
+                        'Asia/Yekaterinburg', 'Asia/Yerevan', 'Atlantic/Azores', 'Atlantic/Bermuda', 'Atlantic/Canary',
+                        'Atlantic/Cape_Verde', 'Atlantic/Faeroe', 'Atlantic/Faroe', 'Atlantic/Jan_Mayen', 'Atlantic/Madeira',
+                        'Atlantic/Reykjavik', 'Atlantic/South_Georgia', 'Atlantic/St_Helena', 'Atlantic/Stanley',
+                        'Australia/ACT', 'Australia/Adelaide', 'Australia/Brisbane', 'Australia/Broken_Hill', 'Australia/Canberra',
+                        'Australia/Currie', 'Australia/Darwin', 'Australia/Eucla', 'Australia/Hobart', 'Australia/LHI',
+                        'Australia/Lindeman', 'Australia/Lord_Howe', 'Australia/Melbourne', 'Australia/NSW', 'Australia/North',
+                        'Australia/Perth', 'Australia/Queensland', 'Australia/South', 'Australia/Sydney', 'Australia/Tasmania',
+                        'Australia/Victoria', 'Australia/West', 'Australia/Yancowinna', 'Brazil/Acre', 'Brazil/DeNoronha',
+                        'Brazil/East', 'Brazil/West', 'CET', 'CST6CDT', 'Canada/Atlantic', 'Canada/Central', 'Canada/Eastern',
+                        'Canada/Mountain', 'Canada/Newfoundland', 'Canada/Pacific', 'Canada/Saskatchewan', 'Canada/Yukon',
+                        'Chile/Continental', 'Chile/EasterIsland', 'Cuba', 'EET', 'EST', 'EST5EDT', 'Egypt', 'Eire',
+                        'Etc/GMT', 'Etc/GMT+0', 'Etc/GMT+1', 'Etc/GMT+10', 'Etc/GMT+11', 'Etc/GMT+12', 'Etc/GMT+2',
+                        'Etc/GMT+3', 'Etc/GMT+4', 'Etc/GMT+5', 'Etc/GMT+6', 'Etc/GMT+7', 'Etc/GMT+8', 'Etc/GMT+9',
+                        'Etc/GMT-0', 'Etc/GMT-1', 'Etc/GMT-10', 'Etc/GMT-11', 'Etc/GMT-12', 'Etc/GMT-13', 'Etc/GMT-14',
+                        'Etc/GMT-2', 'Etc/GMT-3', 'Etc/GMT-4', 'Etc/GMT-5', 'Etc/GMT-6', 'Etc/GMT-7', 'Etc/GMT-8',
+                        'Etc/GMT-9', 'Etc/GMT0', 'Etc/Greenwich', 'Etc/UCT', 'Etc/UTC', 'Etc/Universal', 'Etc/Zulu',
+                        'Europe/Amsterdam', 'Europe/Andorra', 'Europe/Astrakhan', 'Europe/Athens', 'Europe/Belfast',
+                        'Europe/Belgrade', 'Europe/Berlin', 'Europe/Bratislava', 'Europe/Brussels', 'Europe/Bucharest',
+                        'Europe/Budapest', 'Europe/Busingen', 'Europe/Chisinau', 'Europe/Copenhagen', 'Europe/Dublin',
+                        'Europe/Gibraltar', 'Europe/Guernsey', 'Europe/Helsinki', 'Europe/Isle_of_Man', 'Europe/Istanbul',
+                        'Europe/Jersey', 'Europe/Kaliningrad', 'Europe/Kiev', 'Europe/Kirov', 'Europe/Kyiv', 'Europe/Lisbon',
+                        'Europe/Ljubljana', 'Europe/London', 'Europe/Luxembourg', 'Europe/Madrid', 'Europe/Malta',
+                        'Europe/Mariehamn', 'Europe/Minsk', 'Europe/Monaco', 'Europe/Moscow', 'Europe/Nicosia',
+                        'Europe/Oslo', 'Europe/Paris', 'Europe/Podgorica', 'Europe/Prague', 'Europe/Riga', 'Europe/Rome',
+                        'Europe/Samara', 'Europe/San_Marino', 'Europe/Sarajevo', 'Europe/Saratov', 'Europe/Simferopol',
+                        'Europe/Skopje', 'Europe/Sofia', 'Europe/Stockholm', 'Europe/Tallinn', 'Europe/Tirane',
+                        'Europe/Tiraspol', 'Europe/Ulyanovsk', 'Europe/Uzhgorod', 'Europe/Vaduz', 'Europe/Vatican',
+                        'Europe/Vienna', 'Europe/Vilnius', 'Europe/Volgograd', 'Europe/Warsaw', 'Europe/Zagreb',
+                        'Europe/Zaporozhye', 'Europe/Zurich', 'Factory', 'GB', 'GB-Eire', 'GMT', 'GMT+0', 'GMT-0',
+                        'GMT0', 'Greenwich', 'HST', 'Hongkong', 'Iceland', 'Indian/Antananarivo', 'Indian/Chagos',
+                        'Indian/Christmas', 'Indian/Cocos', 'Indian/Comoro', 'Indian/Kerguelen', 'Indian/Mahe',
+                        'Indian/Maldives', 'Indian/Mauritius', 'Indian/Mayotte', 'Indian/Reunion', 'Iran', 'Israel',
+                        'Jamaica', 'Japan', 'Kwajalein', 'Libya', 'MET', 'MST', 'MST7MDT', 'Mexico/BajaNorte', 'Mexico/BajaSur',
+                        'Mexico/General', 'NZ', 'NZ-CHAT', 'Navajo', 'PRC', 'PST8PDT', 'Pacific/Apia', 'Pacific/Auckland',
+                        'Pacific/Bougainville', 'Pacific/Chatham', 'Pacific/Chuuk', 'Pacific/Easter', 'Pacific/Efate',
+                        'Pacific/Enderbury', 'Pacific/Fakaofo', 'Pacific/Fiji', 'Pacific/Funafuti', 'Pacific/Galapagos',
+                        'Pacific/Gambier', 'Pacific/Guadalcanal', 'Pacific/Guam', 'Pacific/Honolulu', 'Pacific/Johnston',
+                        'Pacific/Kanton', 'Pacific/Kiritimati', 'Pacific/Kosrae', 'Pacific/Kwajalein', 'Pacific/Majuro',
+                        'Pacific/Marquesas', 'Pacific/Midway', 'Pacific/Nauru', 'Pacific/Niue', 'Pacific/Norfolk',
+                        'Pacific/Noumea', 'Pacific/Pago_Pago', 'Pacific/Palau', 'Pacific/Pitcairn', 'Pacific/Pohnpei',
+                        'Pacific/Ponape', 'Pacific/Port_Moresby', 'Pacific/Rarotonga', 'Pacific/Saipan', 'Pacific/Samoa',
+                        'Pacific/Tahiti', 'Pacific/Tarawa', 'Pacific/Tongatapu', 'Pacific/Truk', 'Pacific/Wake',
+                        'Pacific/Wallis', 'Pacific/Yap', 'Poland', 'Portugal', 'ROC', 'ROK', 'Singapore', 'Turkey',
+                        'UCT', 'US/Alaska', 'US/Aleutian', 'US/Arizona', 'US/Central', 'US/East-Indiana', 'US/Eastern',
+                        'US/Hawaii', 'US/Indiana-Starke', 'US/Michigan', 'US/Mountain', 'US/Pacific', 'US/Samoa',
+                        'UTC', 'Universal', 'W-SU', 'WET', 'Zulu']
+                      message: expected a name of the IANA time zone database, as "UTC" or "Europe/Berlin"
                   jitterSeconds:
                     type: integer
                     format: int32
@@ -527,6 +704,10 @@ spec:
                     enum:
                     - Head
                     - Full
+                    - head
+                    - HEAD
+                    - full
+                    - FULL
                     description: 'How the stored object is checked after its upload. Default: Head.'
                   retention:
                     description: How long backups are kept.
@@ -537,16 +718,16 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: 'Keep at most this number of the newest backups; 0: no limit.'
+                        description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for
+                          a day.'
                       maxAge:
                         type: string
-                        description: 'Drop backups older than this Go duration, e.g. 168h; empty: no limit.'
+                        description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
-                        - rule: self == '' || (self.matches(r'^(?:\+?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)$')
+                        - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                             && !self.matches(r'^[^1-9]*$'))
-                          message: 'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no d or
-                            w: 7 days are "168h")'
+                          message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       keepHourly:
                         type: integer
                         format: int32
@@ -593,16 +774,16 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: 'Keep at most this number of the newest backups; 0: no limit.'
+                            description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay
+                              for a day.'
                           maxAge:
                             type: string
-                            description: 'Drop backups older than this Go duration, e.g. 168h; empty: no limit.'
+                            description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
-                            - rule: self == '' || (self.matches(r'^(?:\+?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)$')
+                            - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                                 && !self.matches(r'^[^1-9]*$'))
-                              message: 'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no
-                                d or w: 7 days are "168h")'
+                              message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                           keepHourly:
                             type: integer
                             format: int32
@@ -652,16 +833,16 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: 'Keep at most this number of the newest backups; 0: no limit.'
+                        description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for
+                          a day.'
                       maxAge:
                         type: string
-                        description: 'Drop backups older than this Go duration, e.g. 168h; empty: no limit.'
+                        description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
-                        - rule: self == '' || (self.matches(r'^(?:\+?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)$')
+                        - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                             && !self.matches(r'^[^1-9]*$'))
-                          message: 'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no d or
-                            w: 7 days are "168h")'
+                          message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       keepHourly:
                         type: integer
                         format: int32
@@ -708,16 +889,16 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: 'Keep at most this number of the newest backups; 0: no limit.'
+                            description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay
+                              for a day.'
                           maxAge:
                             type: string
-                            description: 'Drop backups older than this Go duration, e.g. 168h; empty: no limit.'
+                            description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
-                            - rule: self == '' || (self.matches(r'^(?:\+?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)$')
+                            - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                                 && !self.matches(r'^[^1-9]*$'))
-                              message: 'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no
-                                d or w: 7 days are "168h")'
+                              message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                           keepHourly:
                             type: integer
                             format: int32
@@ -775,6 +956,16 @@ spec:
                             .*)?|[^ @]+(?: +[^ ]+){4}) *)$'')'
                           message: expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily,
                             @weekly, @monthly, @yearly, or "@every 5m"
+                        - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every
+                            +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                            *$'')'
+                          message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12 or
+                            JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every
+                            5m"
                       credentialsSecretRef:
                         description: Secret with credentials of the store that may delete.
                         type: object
@@ -789,7 +980,7 @@ spec:
                               message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                             default: ''
                   copy:
-                    description: Copy good backups into a second target.
+                    description: Copy good backups into a secondary target.
                     type: object
                     required:
                     - schedule
@@ -805,61 +996,80 @@ spec:
                             .*)?|[^ @]+(?: +[^ ]+){4}) *)$'')'
                           message: expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily,
                             @weekly, @monthly, @yearly, or "@every 5m"
+                        - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every
+                            +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                            *$'')'
+                          message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12 or
+                            JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every
+                            5m"
                       target:
-                        description: The second place. Copies keep their keys, and so the path prefix.
+                        description: The secondary target. Copies keep their keys, and so the path prefix.
                         type: object
                         x-kubernetes-validations:
-                        - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'gcs', 'azure']
+                        - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS',
+                            'Gcs', 'azure', 'AZURE', 'Azure']
                           message: expected the folder, for provider file
                           fieldPath: .path
-                        - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'gcs', 'azure'])
+                        - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs',
+                            'GCS', 'Gcs', 'azure', 'AZURE', 'Azure'])
                           message: expected a text that is not empty, and it is missing
                           fieldPath: .bucket
-                        - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider == ''s3'''
+                        - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                           message: expected only with provider s3
                           fieldPath: .roleArn
-                        - rule: '!has(self.s3) || self.provider == ''s3'''
+                        - rule: '!has(self.s3) || self.provider in [''s3'', ''S3'']'
                           message: expected only with provider s3
                           fieldPath: .s3
-                        - rule: '!(self.provider == ''s3'') || !(has(self.storageClass) && self.storageClass in
-                            [''DEEP_ARCHIVE'', ''GLACIER''])'
+                        - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
+                            in [''DEEP_ARCHIVE'', ''GLACIER''])'
                           message: 'expected a class that can be read at once: receipts, verify and restore read
                             it'
                           fieldPath: .storageClass
-                        - rule: '!has(self.gcs) || self.provider == ''gcs'''
+                        - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                           message: expected only with provider gcs
                           fieldPath: .gcs
-                        - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider == ''gcs'')'
+                        - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
+                            ''Gcs''])'
                           message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
                           fieldPath: .tags
-                        - rule: '!has(self.azure) || self.provider == ''azure'''
+                        - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                           message: expected only with provider azure
                           fieldPath: .azure
-                        - rule: '!(self.provider == ''azure'') || !(has(self.storageClass) && self.storageClass
-                            in [''Archive'', ''archive''])'
+                        - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass)
+                            && self.storageClass in [''Archive'', ''archive''])'
                           message: 'expected a class that can be read at once: receipts, verify and restore read
                             it'
                           fieldPath: .storageClass
-                        - rule: '!(has(self.path) && self.path != '''') || self.provider == ''file'''
+                        - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'',
+                            ''File'']'
                           message: expected only with provider file
                           fieldPath: .path
-                        - rule: '!(has(self.requireMount) && self.requireMount) || self.provider == ''file'''
+                        - rule: '!(has(self.requireMount) && self.requireMount) || self.provider in [''file'', ''FILE'',
+                            ''File'']'
                           message: expected only with provider file
                           fieldPath: .requireMount
-                        - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider == ''file'')'
+                        - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in [''file'',
+                            ''FILE'', ''File''])'
                           message: 'expected none with provider file: a folder has no such option'
                           fieldPath: .storageClass
-                        - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider == ''file'')'
+                        - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
+                            ''File''])'
                           message: 'expected none with provider file: a folder has no such option'
                           fieldPath: .tags
-                        - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider == ''file'')'
+                        - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
+                            ''FILE'', ''File''])'
                           message: 'expected none with provider file: a folder has no such option'
                           fieldPath: .metadata
-                        - rule: '!has(self.objectLock) || !(self.provider == ''file'')'
+                        - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
                           message: 'expected none with provider file: files cannot be locked; use snapshots of the
                             volume'
                           fieldPath: .objectLock
-                        - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider == ''file'')'
+                        - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
+                            ''File''])'
                           message: 'expected none with provider file: nothing is sent'
                           fieldPath: .proxy
                         - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
@@ -898,6 +1108,13 @@ spec:
                             - gcs
                             - azure
                             - file
+                            - S3
+                            - GCS
+                            - Gcs
+                            - AZURE
+                            - Azure
+                            - FILE
+                            - File
                             description: Kind of storage.
                             default: s3
                           endpoint:
@@ -947,8 +1164,11 @@ spec:
                                   message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                                 default: ''
                           partSize:
-                            type: integer
-                            format: int64
+                            x-kubernetes-int-or-string: true
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                             minimum: 5242880
                             maximum: 5368709120
                             description: Bytes of each part of an upload.
@@ -1006,6 +1226,10 @@ spec:
                                 enum:
                                 - GOVERNANCE
                                 - COMPLIANCE
+                                - governance
+                                - Governance
+                                - compliance
+                                - Compliance
                                 description: 'COMPLIANCE: nobody can end the lock early.'
                               days:
                                 type: integer
@@ -1022,8 +1246,11 @@ spec:
                               message: expected a URL like "http://proxy.example.com:3128", without user name or
                                 path
                           maxBytesPerSecond:
-                            type: integer
-                            format: int64
+                            x-kubernetes-int-or-string: true
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                             minimum: 65536
                             maximum: 1099511627776
                             description: 'Average bandwidth limit of an upload. Default: no limit.'
@@ -1061,13 +1288,13 @@ spec:
                             description: Provider s3 only.
                             type: object
                             x-kubernetes-validations:
-                            - rule: '!(has(self.sse) && self.sse == ''SSE-C'')'
+                            - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
                               message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have
                                 to be beside each request, in whatever lists, verifies or restores, and a backup
                                 is lost with it'
                               fieldPath: .sse
                             - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse
-                                in [''aws:kms'', ''aws:kms:dsse'']'
+                                in [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'', ''Aws:kms:dsse'']'
                               message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
                               fieldPath: .sse
                             - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
@@ -1087,6 +1314,17 @@ spec:
                               message: expected a URL with https
                               fieldPath: .stsEndpoint
                             properties:
+                              region:
+                                type: string
+                                maxLength: 64
+                                description: 'Wins over the target''s region; empty: the default region.'
+                              usePathStyle:
+                                type: boolean
+                                description: Wins over the target's usePathStyle.
+                              roleArn:
+                                type: string
+                                maxLength: 2048
+                                description: 'Wins over the target''s roleArn; empty: no role.'
                               sse:
                                 type: string
                                 enum:
@@ -1094,6 +1332,14 @@ spec:
                                 - aws:kms
                                 - aws:kms:dsse
                                 - SSE-C
+                                - aes256
+                                - Aes256
+                                - AWS:KMS
+                                - Aws:kms
+                                - AWS:KMS:DSSE
+                                - Aws:kms:dsse
+                                - sse-c
+                                - Sse-c
                                 description: Server-side encryption of the objects.
                               kmsKeyId:
                                 type: string
@@ -1118,6 +1364,10 @@ spec:
                                 enum:
                                 - SHA256
                                 - CRC64NVME
+                                - sha256
+                                - Sha256
+                                - crc64nvme
+                                - Crc64nvme
                                 description: What the store compares and keeps for each part, beside the request's
                                   signature.
                               stsEndpoint:
@@ -1190,15 +1440,14 @@ spec:
                                 description: Set on the run's pod.
                       maxAge:
                         type: string
-                        description: 'Copy only backups that are not older than this Go duration, e.g. 48h; empty:
-                          all. Set it if the second place deletes backups by its own policy: otherwise they are
-                          copied again.'
+                        description: 'Copy only backups that are not older than this duration, e.g. 2d; empty: all.
+                          Set it if the secondary target deletes backups by its own policy: otherwise they are copied
+                          again.'
                         maxLength: 100
                         x-kubernetes-validations:
-                        - rule: self == '' || (self.matches(r'^(?:\+?(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)$')
+                        - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                             && !self.matches(r'^[^1-9]*$'))
-                          message: 'expected a Go duration like "168h" or "1h30m" (h, m, s, ms; there is no d or
-                            w: 7 days are "168h")'
+                          message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                   scrub:
                     description: Read stored backups again, and verify them.
                     type: object
@@ -1215,6 +1464,16 @@ spec:
                             .*)?|[^ @]+(?: +[^ ]+){4}) *)$'')'
                           message: expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily,
                             @weekly, @monthly, @yearly, or "@every 5m"
+                        - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every
+                            +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                            *$'')'
+                          message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12 or
+                            JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every
+                            5m"
                       everyDays:
                         type: integer
                         format: int32
@@ -1222,8 +1481,11 @@ spec:
                         maximum: 3650
                         description: 'Read each backup at least once in this number of days. Default: 30.'
                       maxBytesPerRun:
-                        type: integer
-                        format: int64
+                        x-kubernetes-int-or-string: true
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 0
                         maximum: 1125899906842624
                         description: 'Read at most this number of bytes; 0: no limit.'
@@ -1251,6 +1513,16 @@ spec:
                             .*)?|[^ @]+(?: +[^ ]+){4}) *)$'')'
                           message: expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily,
                             @weekly, @monthly, @yearly, or "@every 5m"
+                        - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every
+                            +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                            +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                            *$'')'
+                          message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12 or
+                            JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every
+                            5m"
                       everySuccessfulBackups:
                         type: integer
                         format: int32
@@ -1263,6 +1535,12 @@ spec:
                         - Latest
                         - Oldest
                         - Random
+                        - latest
+                        - LATEST
+                        - oldest
+                        - OLDEST
+                        - random
+                        - RANDOM
                         description: 'Which backup to restore. Default: Latest.'
                       server:
                         description: The server that loads backups. Without it, there are no drills.
@@ -1281,7 +1559,7 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 1024
-                            description: 'On Kubernetes: the nodes'' seccomp profile that allows namespaces (docs/drills.md).
+                            description: 'On Kubernetes: the nodes'' seccomp profile that allows namespaces (docs/how-to/drills.md).
                               Default: bao-backup-drill.json.'
                           resources:
                             type: object
@@ -1294,7 +1572,7 @@ spec:
                         - secretRef
                         properties:
                           secretRef:
-                            description: Secret with the keys, by the names of docs/drills.md.
+                            description: Secret with the keys, by the names of docs/how-to/drills.md.
                             type: object
                             x-kubernetes-map-type: atomic
                             properties:
@@ -1322,7 +1600,7 @@ spec:
                               description: With its engine, and the namespace before it.
                             sha256:
                               type: string
-                              description: Digest of its fields; see docs/drills.md.
+                              description: Digest of its fields; see docs/how-to/drills.md.
                         description: Secrets that the server must return.
                       deadlineSeconds:
                         type: integer
@@ -1336,6 +1614,42 @@ spec:
                         minimum: 1
                         maximum: 3650
                         description: 'How long a drill proves that backups restore. Default: 30.'
+                  objectives:
+                    description: When backups, scrubs and drills are overdue.
+                    type: object
+                    properties:
+                      maxAge:
+                        type: string
+                        description: Of the last good backup, e.g. 26h.
+                        maxLength: 100
+                        x-kubernetes-validations:
+                        - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
+                            && !self.matches(r'^[^1-9]*$'))
+                          message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                      maxVerifyAge:
+                        type: string
+                        description: Of the last scrub that passed, e.g. 8d.
+                        maxLength: 100
+                        x-kubernetes-validations:
+                        - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
+                            && !self.matches(r'^[^1-9]*$'))
+                          message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                      maxDrillAge:
+                        type: string
+                        description: Of the last drill that passed, e.g. 35d.
+                        maxLength: 100
+                        x-kubernetes-validations:
+                        - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
+                            && !self.matches(r'^[^1-9]*$'))
+                          message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                  notify:
+                    type: array
+                    maxItems: 16
+                    items:
+                      type: string
+                      minLength: 1
+                      maxLength: 63
+                    description: 'Names of the manager''s receivers to notify; empty: its default ones.'
                   inventoryDropPercent:
                     type: integer
                     format: int32
@@ -1381,13 +1695,17 @@ spec:
                           description: 'Ed25519 public key: base64, as between the lines of its PEM.'
                         notBefore:
                           type: string
-                          format: date-time
-                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          anyOf:
+                          - format: date-time
+                            pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
                           description: Only backups from this time on.
                         notAfter:
                           type: string
-                          format: date-time
-                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          anyOf:
+                          - format: date-time
+                            pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
                           description: Only backups until this time.
                     description: If set, only backups that one of these keys signed count.
                   auth:
@@ -1396,34 +1714,41 @@ spec:
                     required:
                     - method
                     x-kubernetes-validations:
-                    - rule: '!(has(self.role) && self.role != '''') || self.method in [''jwt'', ''kubernetes'',
-                        ''cert'', ''aws'', ''azure'', ''gcp'']'
+                    - rule: '!(has(self.role) && self.role != '''') || self.method in [''jwt'', ''JWT'', ''Jwt'',
+                        ''kubernetes'', ''KUBERNETES'', ''Kubernetes'', ''cert'', ''CERT'', ''Cert'', ''aws'', ''AWS'',
+                        ''Aws'', ''azure'', ''AZURE'', ''Azure'', ''gcp'', ''GCP'', ''Gcp'']'
                       message: expected only with method jwt, kubernetes, cert, aws, azure or gcp
                       fieldPath: .role
-                    - rule: '!(has(self.audience) && self.audience != '''') || self.method in [''jwt'', ''kubernetes'',
-                        ''aws'', ''azure'']'
+                    - rule: '!(has(self.audience) && self.audience != '''') || self.method in [''jwt'', ''JWT'',
+                        ''Jwt'', ''kubernetes'', ''KUBERNETES'', ''Kubernetes'', ''aws'', ''AWS'', ''Aws'', ''azure'',
+                        ''AZURE'', ''Azure'']'
                       message: expected only with method jwt, kubernetes, aws or azure
                       fieldPath: .audience
-                    - rule: '!(has(self.region) && self.region != '''') || self.method == ''aws'''
+                    - rule: '!(has(self.region) && self.region != '''') || self.method in [''aws'', ''AWS'', ''Aws'']'
                       message: expected only with method aws
                       fieldPath: .region
-                    - rule: (has(self.role) && self.role != '') || !(self.method in ['jwt', 'kubernetes', 'aws',
-                        'azure', 'gcp'])
+                    - rule: (has(self.role) && self.role != '') || !(self.method in ['jwt', 'JWT', 'Jwt', 'kubernetes',
+                        'KUBERNETES', 'Kubernetes', 'aws', 'AWS', 'Aws', 'azure', 'AZURE', 'Azure', 'gcp', 'GCP',
+                        'Gcp'])
                       message: expected the role, for this method
                       fieldPath: .role
-                    - rule: (has(self.audience) && self.audience != '') || !(self.method == 'azure')
+                    - rule: (has(self.audience) && self.audience != '') || !(self.method in ['azure', 'AZURE', 'Azure'])
                       message: expected the resource in the method's config
                       fieldPath: .audience
                     - rule: '!(has(self.secretRef) && has(self.secretRef.name) && self.secretRef.name != '''') ||
-                        self.method in [''token'', ''approle'', ''userpass'', ''ldap'', ''cert'']'
+                        self.method in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'',
+                        ''AppRole'', ''userpass'', ''USERPASS'', ''Userpass'', ''UserPass'', ''ldap'', ''LDAP'',
+                        ''Ldap'', ''cert'', ''CERT'', ''Cert'']'
                       message: expected only with method token, approle, userpass, ldap or cert
                       fieldPath: .secretRef
-                    - rule: '!(has(self.file) && self.file != '''') || !(self.method in [''aws'', ''azure'', ''gcp''])'
+                    - rule: '!(has(self.file) && self.file != '''') || !(self.method in [''aws'', ''AWS'', ''Aws'',
+                        ''azure'', ''AZURE'', ''Azure'', ''gcp'', ''GCP'', ''Gcp''])'
                       message: 'expected none with this method: the run has an identity of the cloud'
                       fieldPath: .file
-                    - rule: '!(self.method in [''token'', ''approle'', ''userpass'', ''ldap'', ''cert'']) || (has(self.secretRef)
-                        && has(self.secretRef.name) && self.secretRef.name != '''') != (has(self.file) && self.file
-                        != '''')'
+                    - rule: '!(self.method in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'',
+                        ''AppRole'', ''userpass'', ''USERPASS'', ''Userpass'', ''UserPass'', ''ldap'', ''LDAP'',
+                        ''Ldap'', ''cert'', ''CERT'', ''Cert'']) || (has(self.secretRef) && has(self.secretRef.name)
+                        && self.secretRef.name != '''') != (has(self.file) && self.file != '''')'
                       message: expected either secretRef or file, for method token, approle, userpass, ldap or cert
                     properties:
                       method:
@@ -1439,6 +1764,28 @@ spec:
                         - aws
                         - azure
                         - gcp
+                        - TOKEN
+                        - Token
+                        - JWT
+                        - Jwt
+                        - KUBERNETES
+                        - Kubernetes
+                        - APPROLE
+                        - Approle
+                        - AppRole
+                        - USERPASS
+                        - Userpass
+                        - UserPass
+                        - LDAP
+                        - Ldap
+                        - CERT
+                        - Cert
+                        - AWS
+                        - Aws
+                        - AZURE
+                        - Azure
+                        - GCP
+                        - Gcp
                         description: How to log in.
                       mountPath:
                         type: string
@@ -1488,7 +1835,8 @@ spec:
                     maxLength: 512
                     description: Short for auth with method jwt and this role.
                   tokenSecretRef:
-                    description: Short for auth with method token and this Secret (key token).
+                    description: Short for auth with method token and this Secret (key token). jwtAuthRole wins
+                      over it.
                     type: object
                     x-kubernetes-map-type: atomic
                     properties:
@@ -1618,10 +1966,11 @@ spec:
                       maxLength: 512
                       description: https://host:port
                       x-kubernetes-validations:
-                      - rule: 'self == '''' || self.matches(r''^(?: *[hH][tT][tT][pP][sS]?://[^/?#@]+/?\??#?|unix:///.*[^/])$'')'
-                        message: expected a URL like "https://host:8200", without user name or path, or "unix:///run/openbao.sock"
-                    description: URLs of the servers; a name stands for all the addresses that it has. Without Kubernetes
-                      also unix:///PATH, for a server that listens on a Unix socket.
+                      - rule: 'self == '''' || self.matches(r''^(?: *[hH][tT][tT][pP][sS]?://[^/?#@]+(/[-A-Za-z0-9._~%+:=/]*)?\??#?|unix:///.*[^/])$'')'
+                        message: expected a URL like "https://host:8200", without user name or query, or "unix:///run/openbao.sock"
+                    description: URLs of the servers or of a load balancer, with a path if a proxy needs one; a
+                      name stands for all the addresses that it has. Without Kubernetes also unix:///PATH, for a
+                      server that listens on a Unix socket.
                   service:
                     description: Service of the servers.
                     type: object
@@ -1776,6 +2125,8 @@ spec:
                         type: boolean
               deletionPolicy:
                 type: string
+              breakGlassAck:
+                type: string
           status:
             description: The status that others write. Unknown content is ignored, so that it cannot stop backups.
             type: object
@@ -1786,6 +2137,10 @@ spec:
               upgrade:
                 x-kubernetes-preserve-unknown-fields: true
               restore:
+                x-kubernetes-preserve-unknown-fields: true
+              blueGreen:
+                x-kubernetes-preserve-unknown-fields: true
+              breakGlass:
                 x-kubernetes-preserve-unknown-fields: true
               operationLock:
                 description: The lock of a cluster. It allows one Backup, Restore or Upgrade at a time.
@@ -1883,6 +2238,20 @@ spec:
                         - PreRestore
                       folder:
                         type: string
+                  latestSnapshot:
+                    description: The last backup, as the OpenBao operator needs it for its restore tests.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    properties:
+                      digest:
+                        type: string
+                      clusterID:
+                        type: string
+                      version:
+                        type: string
+                      size:
+                        type: integer
+                        format: int64
                   lastHandledManualTrigger:
                     type: string
                   acceptedTrigger:
@@ -2279,6 +2648,37 @@ spec:
                             type: string
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  firstSeen:
+                    type: string
+                    format: date-time
+                    pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  expiries:
+                    type: array
+                    items:
+                      description: The end of one credential.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        subject:
+                          type: string
+                        time:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        issued:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        renewed:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        rotated:
+                          type: boolean
+                  history:
+                    type: string
+                  lastRecoveryDuration:
+                    type: string
                   conditions:
                     type: array
                     items:
@@ -2314,3 +2714,35 @@ spec:
                   observedGeneration:
                     type: integer
                     format: int64
+              conditions:
+                type: array
+                items:
+                  description: A condition in the form of Kubernetes.
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                  required:
+                  - type
+                  - status
+                  properties:
+                    type:
+                      type: string
+                    status:
+                      type: string
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                    reason:
+                      type: string
+                    message:
+                      type: string
+                    lastTransitionTime:
+                      type: string
+                      format: date-time
+                      pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    observedGeneration:
+                      type: integer
+                      format: int64
+                x-kubernetes-list-type: map
+                x-kubernetes-list-map-keys:
+                - type

@@ -57,8 +57,8 @@ spec:
               message: expected one login, and there is auth beside it
               fieldPath: .jwtAuthRole
             - rule: '!(has(self.tokenSecretRef) && has(self.tokenSecretRef.name) && self.tokenSecretRef.name !=
-                '''') || !has(self.auth) && !(has(self.jwtAuthRole) && self.jwtAuthRole != '''')'
-              message: expected one login, and there is auth or jwtAuthRole beside it
+                '''') || !has(self.auth)'
+              message: expected one login, and there is auth beside it
               fieldPath: .tokenSecretRef
             - rule: '!self.overrideOperationLock || self.force'
               message: 'expected only with force: true'
@@ -86,54 +86,62 @@ spec:
                     description: 'Where the backup is stored. Default: the cluster''s target.'
                     type: object
                     x-kubernetes-validations:
-                    - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'gcs', 'azure']
+                    - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS', 'Gcs',
+                        'azure', 'AZURE', 'Azure']
                       message: expected the folder, for provider file
                       fieldPath: .path
-                    - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'gcs', 'azure'])
+                    - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs', 'GCS',
+                        'Gcs', 'azure', 'AZURE', 'Azure'])
                       message: expected a text that is not empty, and it is missing
                       fieldPath: .bucket
-                    - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider == ''s3'''
+                    - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                       message: expected only with provider s3
                       fieldPath: .roleArn
-                    - rule: '!has(self.s3) || self.provider == ''s3'''
+                    - rule: '!has(self.s3) || self.provider in [''s3'', ''S3'']'
                       message: expected only with provider s3
                       fieldPath: .s3
-                    - rule: '!(self.provider == ''s3'') || !(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'',
-                        ''GLACIER''])'
+                    - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
+                        in [''DEEP_ARCHIVE'', ''GLACIER''])'
                       message: 'expected a class that can be read at once: receipts, verify and restore read it'
                       fieldPath: .storageClass
-                    - rule: '!has(self.gcs) || self.provider == ''gcs'''
+                    - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                       message: expected only with provider gcs
                       fieldPath: .gcs
-                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider == ''gcs'')'
+                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
+                        ''Gcs''])'
                       message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
                       fieldPath: .tags
-                    - rule: '!has(self.azure) || self.provider == ''azure'''
+                    - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                       message: expected only with provider azure
                       fieldPath: .azure
-                    - rule: '!(self.provider == ''azure'') || !(has(self.storageClass) && self.storageClass in [''Archive'',
-                        ''archive''])'
+                    - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass) &&
+                        self.storageClass in [''Archive'', ''archive''])'
                       message: 'expected a class that can be read at once: receipts, verify and restore read it'
                       fieldPath: .storageClass
-                    - rule: '!(has(self.path) && self.path != '''') || self.provider == ''file'''
+                    - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'', ''File'']'
                       message: expected only with provider file
                       fieldPath: .path
-                    - rule: '!(has(self.requireMount) && self.requireMount) || self.provider == ''file'''
+                    - rule: '!(has(self.requireMount) && self.requireMount) || self.provider in [''file'', ''FILE'',
+                        ''File'']'
                       message: expected only with provider file
                       fieldPath: .requireMount
-                    - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider == ''file'')'
+                    - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in [''file'',
+                        ''FILE'', ''File''])'
                       message: 'expected none with provider file: a folder has no such option'
                       fieldPath: .storageClass
-                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider == ''file'')'
+                    - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
+                        ''File''])'
                       message: 'expected none with provider file: a folder has no such option'
                       fieldPath: .tags
-                    - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider == ''file'')'
+                    - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
+                        ''FILE'', ''File''])'
                       message: 'expected none with provider file: a folder has no such option'
                       fieldPath: .metadata
-                    - rule: '!has(self.objectLock) || !(self.provider == ''file'')'
+                    - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
                       message: 'expected none with provider file: files cannot be locked; use snapshots of the volume'
                       fieldPath: .objectLock
-                    - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider == ''file'')'
+                    - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
+                        ''File''])'
                       message: 'expected none with provider file: nothing is sent'
                       fieldPath: .proxy
                     - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
@@ -171,6 +179,13 @@ spec:
                         - gcs
                         - azure
                         - file
+                        - S3
+                        - GCS
+                        - Gcs
+                        - AZURE
+                        - Azure
+                        - FILE
+                        - File
                         description: Kind of storage.
                         default: s3
                       endpoint:
@@ -219,8 +234,11 @@ spec:
                               message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                             default: ''
                       partSize:
-                        type: integer
-                        format: int64
+                        x-kubernetes-int-or-string: true
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 5242880
                         maximum: 5368709120
                         description: Bytes of each part of an upload.
@@ -278,6 +296,10 @@ spec:
                             enum:
                             - GOVERNANCE
                             - COMPLIANCE
+                            - governance
+                            - Governance
+                            - compliance
+                            - Compliance
                             description: 'COMPLIANCE: nobody can end the lock early.'
                           days:
                             type: integer
@@ -293,8 +315,11 @@ spec:
                         - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
                           message: expected a URL like "http://proxy.example.com:3128", without user name or path
                       maxBytesPerSecond:
-                        type: integer
-                        format: int64
+                        x-kubernetes-int-or-string: true
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 65536
                         maximum: 1099511627776
                         description: 'Average bandwidth limit of an upload. Default: no limit.'
@@ -332,13 +357,13 @@ spec:
                         description: Provider s3 only.
                         type: object
                         x-kubernetes-validations:
-                        - rule: '!(has(self.sse) && self.sse == ''SSE-C'')'
+                        - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
                           message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have to be
                             beside each request, in whatever lists, verifies or restores, and a backup is lost with
                             it'
                           fieldPath: .sse
                         - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse in
-                            [''aws:kms'', ''aws:kms:dsse'']'
+                            [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'', ''Aws:kms:dsse'']'
                           message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
                           fieldPath: .sse
                         - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
@@ -358,6 +383,17 @@ spec:
                           message: expected a URL with https
                           fieldPath: .stsEndpoint
                         properties:
+                          region:
+                            type: string
+                            maxLength: 64
+                            description: 'Wins over the target''s region; empty: the default region.'
+                          usePathStyle:
+                            type: boolean
+                            description: Wins over the target's usePathStyle.
+                          roleArn:
+                            type: string
+                            maxLength: 2048
+                            description: 'Wins over the target''s roleArn; empty: no role.'
                           sse:
                             type: string
                             enum:
@@ -365,6 +401,14 @@ spec:
                             - aws:kms
                             - aws:kms:dsse
                             - SSE-C
+                            - aes256
+                            - Aes256
+                            - AWS:KMS
+                            - Aws:kms
+                            - AWS:KMS:DSSE
+                            - Aws:kms:dsse
+                            - sse-c
+                            - Sse-c
                             description: Server-side encryption of the objects.
                           kmsKeyId:
                             type: string
@@ -389,6 +433,10 @@ spec:
                             enum:
                             - SHA256
                             - CRC64NVME
+                            - sha256
+                            - Sha256
+                            - crc64nvme
+                            - Crc64nvme
                             description: What the store compares and keeps for each part, beside the request's signature.
                           stsEndpoint:
                             type: string
@@ -470,8 +518,10 @@ spec:
                     description: The newest good backup of the cluster.
                   before:
                     type: string
-                    format: date-time
-                    pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    anyOf:
+                    - format: date-time
+                      pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
                     description: The newest good backup of the cluster until this time.
                   expectedDigest:
                     type: string
@@ -494,12 +544,16 @@ spec:
                     minimum: 1
                     maximum: 5497558138880
                     description: The object must have this size in bytes.
+                  maxSnapshotSizeBytes:
+                    x-kubernetes-preserve-unknown-fields: true
+                    description: 'Of a later version: accepted, and ignored.'
               jwtAuthRole:
                 type: string
                 maxLength: 512
                 description: Short for auth with method jwt and this role.
               tokenSecretRef:
-                description: Short for auth with method token and this Secret (key token).
+                description: Short for auth with method token and this Secret (key token). jwtAuthRole wins over
+                  it.
                 type: object
                 x-kubernetes-map-type: atomic
                 properties:
@@ -517,34 +571,40 @@ spec:
                 required:
                 - method
                 x-kubernetes-validations:
-                - rule: '!(has(self.role) && self.role != '''') || self.method in [''jwt'', ''kubernetes'', ''cert'',
-                    ''aws'', ''azure'', ''gcp'']'
+                - rule: '!(has(self.role) && self.role != '''') || self.method in [''jwt'', ''JWT'', ''Jwt'', ''kubernetes'',
+                    ''KUBERNETES'', ''Kubernetes'', ''cert'', ''CERT'', ''Cert'', ''aws'', ''AWS'', ''Aws'', ''azure'',
+                    ''AZURE'', ''Azure'', ''gcp'', ''GCP'', ''Gcp'']'
                   message: expected only with method jwt, kubernetes, cert, aws, azure or gcp
                   fieldPath: .role
-                - rule: '!(has(self.audience) && self.audience != '''') || self.method in [''jwt'', ''kubernetes'',
-                    ''aws'', ''azure'']'
+                - rule: '!(has(self.audience) && self.audience != '''') || self.method in [''jwt'', ''JWT'', ''Jwt'',
+                    ''kubernetes'', ''KUBERNETES'', ''Kubernetes'', ''aws'', ''AWS'', ''Aws'', ''azure'', ''AZURE'',
+                    ''Azure'']'
                   message: expected only with method jwt, kubernetes, aws or azure
                   fieldPath: .audience
-                - rule: '!(has(self.region) && self.region != '''') || self.method == ''aws'''
+                - rule: '!(has(self.region) && self.region != '''') || self.method in [''aws'', ''AWS'', ''Aws'']'
                   message: expected only with method aws
                   fieldPath: .region
-                - rule: (has(self.role) && self.role != '') || !(self.method in ['jwt', 'kubernetes', 'aws', 'azure',
-                    'gcp'])
+                - rule: (has(self.role) && self.role != '') || !(self.method in ['jwt', 'JWT', 'Jwt', 'kubernetes',
+                    'KUBERNETES', 'Kubernetes', 'aws', 'AWS', 'Aws', 'azure', 'AZURE', 'Azure', 'gcp', 'GCP', 'Gcp'])
                   message: expected the role, for this method
                   fieldPath: .role
-                - rule: (has(self.audience) && self.audience != '') || !(self.method == 'azure')
+                - rule: (has(self.audience) && self.audience != '') || !(self.method in ['azure', 'AZURE', 'Azure'])
                   message: expected the resource in the method's config
                   fieldPath: .audience
                 - rule: '!(has(self.secretRef) && has(self.secretRef.name) && self.secretRef.name != '''') || self.method
-                    in [''token'', ''approle'', ''userpass'', ''ldap'', ''cert'']'
+                    in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'', ''AppRole'', ''userpass'',
+                    ''USERPASS'', ''Userpass'', ''UserPass'', ''ldap'', ''LDAP'', ''Ldap'', ''cert'', ''CERT'',
+                    ''Cert'']'
                   message: expected only with method token, approle, userpass, ldap or cert
                   fieldPath: .secretRef
-                - rule: '!(has(self.file) && self.file != '''') || !(self.method in [''aws'', ''azure'', ''gcp''])'
+                - rule: '!(has(self.file) && self.file != '''') || !(self.method in [''aws'', ''AWS'', ''Aws'',
+                    ''azure'', ''AZURE'', ''Azure'', ''gcp'', ''GCP'', ''Gcp''])'
                   message: 'expected none with this method: the run has an identity of the cloud'
                   fieldPath: .file
-                - rule: '!(self.method in [''token'', ''approle'', ''userpass'', ''ldap'', ''cert'']) || (has(self.secretRef)
-                    && has(self.secretRef.name) && self.secretRef.name != '''') != (has(self.file) && self.file
-                    != '''')'
+                - rule: '!(self.method in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'',
+                    ''AppRole'', ''userpass'', ''USERPASS'', ''Userpass'', ''UserPass'', ''ldap'', ''LDAP'', ''Ldap'',
+                    ''cert'', ''CERT'', ''Cert'']) || (has(self.secretRef) && has(self.secretRef.name) && self.secretRef.name
+                    != '''') != (has(self.file) && self.file != '''')'
                   message: expected either secretRef or file, for method token, approle, userpass, ldap or cert
                 properties:
                   method:
@@ -560,6 +620,28 @@ spec:
                     - aws
                     - azure
                     - gcp
+                    - TOKEN
+                    - Token
+                    - JWT
+                    - Jwt
+                    - KUBERNETES
+                    - Kubernetes
+                    - APPROLE
+                    - Approle
+                    - AppRole
+                    - USERPASS
+                    - Userpass
+                    - UserPass
+                    - LDAP
+                    - Ldap
+                    - CERT
+                    - Cert
+                    - AWS
+                    - Aws
+                    - AZURE
+                    - Azure
+                    - GCP
+                    - Gcp
                     description: How to log in.
                   mountPath:
                     type: string
@@ -713,6 +795,9 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
                 description: 'Of a later version: accepted, and ignored.'
               cleanupAfterSeconds:
+                x-kubernetes-preserve-unknown-fields: true
+                description: 'Of a later version: accepted, and ignored.'
+              serviceAccountName:
                 x-kubernetes-preserve-unknown-fields: true
                 description: 'Of a later version: accepted, and ignored.'
           status:

@@ -1,0 +1,48 @@
+{{/*
+Gives missing values their defaults; every template begins with it. `helm upgrade --reuse-values` replaces
+values.yaml by the values of the earlier release, so files/defaults.yaml has a copy.
+null keeps its own meaning in `replicas`, `resources` and the lists of `allowed`: none.
+*/}}
+{{- define "bao-backup.defaults" -}}
+{{- $values := .Values -}}
+{{- range $name, $default := omit (.Files.Get "files/defaults.yaml" | fromYaml) "replicas" "resources" -}}
+{{- if kindIs "invalid" (index $values $name) -}}
+{{- $_ := set $values $name $default -}}
+{{- else if kindIs "map" $default -}}
+{{- $given := index $values $name -}}
+{{- range $field, $inner := $default -}}
+{{- if kindIs "invalid" (index $given $field) -}}
+{{- $_ := set $given $field (ternary list $inner (and (eq $name "allowed") (kindIs "slice" $inner))) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The namespaces of the installed managers, as a JSON list; empty: all of them. Without an API server, as in
+`helm template`, it is the release's own.
+*/}}
+{{- define "bao-backup.installedNamespaces" -}}
+{{- $deployments := lookup "apps/v1" "Deployment" .Release.Namespace "" -}}
+{{- $selector := include "bao-backup.selector" . | fromYaml -}}
+{{- $found := list -}}
+{{- range $deployments.items -}}
+{{- if deepEqual .spec.selector.matchLabels $selector -}}
+{{- $found = append $found (first .spec.template.spec.containers) -}}
+{{- end -}}
+{{- end -}}
+{{- if not $deployments -}}
+{{- list .Release.Namespace | toJson -}}
+{{- else if ne (len $found) 1 -}}
+{{- fail "namespaces: this upgrade cannot tell from the release's Deployment which namespaces are backed up; set `namespaces`, or `allNamespaces` to true (all) or false (the release's own)" -}}
+{{- else -}}
+{{- $namespaces := list -}}
+{{- range (first $found).args -}}
+{{- if and (hasPrefix "--namespace=" .) (not (has . $.Values.extraArgs)) -}}
+{{- $namespaces = append $namespaces (trimPrefix "--namespace=" .) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $namespaces -}}
+{{- end -}}
+{{- end -}}
