@@ -1,0 +1,3 @@
+from tests.cli.conftest import command, server, world
+
+__all__ = ["command", "server", "world"]

@@ -1,0 +1,206 @@
+"""Records what a commit of this project writes, into tests/data/releases/COMMIT.
+
+    python -m tests.upgrades.record COMMIT...
+
+The commit is exported, and runs against a real OpenBao. This needs the history; the tests do not.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.cli.world import World, plain_environment
+from tests.deploy.rendering import call_helm
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO_BEFORE, program
+from tests.harness.process import wait_until
+from tests.project.tree import ROOT
+from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS
+
+from bao_backup.cli.main import main as todays_program
+
+#: Lacks modules that were committed later. They are taken from there, and no file is replaced. Its
+#: commands cannot read documents then, so they get their settings as a Job does.
+INCOMPLETE = {"4d400a66": "a037b2ee"}
+#: For formats that are older than the commands that write them.
+WRITE_RESULT = """
+import datetime, sys, msgspec
+from bao_backup.core.model import Outcome, Result, RetentionOutcome
+now = datetime.datetime.now(datetime.UTC)
+kept = RetentionOutcome(kept=3, dropped=("a.snap",))
+result = Result(outcome=Outcome.SUCCEEDED, reason="BackupSucceeded", message="done", exit_code=0,
+    key="b.snap", size=9, started=now, finished=now, tries=1, raft_index=7, retention=kept)
+open(sys.argv[1], "wb").write(msgspec.json.encode(result))
+"""
+SIGN_RECEIPT = """
+import pathlib, sys
+from bao_backup.adapters.keys.ed25519 import read_signing_key
+from bao_backup.adapters.storage.folder.store import FolderStore
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.catalog.signatures import sign_receipt
+store = FolderStore(sys.argv[1])
+sign_receipt(store, read_receipt(store, sys.argv[2]), (), read_signing_key(pathlib.Path(sys.argv[3])))
+"""
+PRINT_FIRST_SETTINGS = """
+import json, sys, yaml
+from bao_backup.core.from_document import settings_from_document
+from bao_backup.core.settings import to_environment
+from bao_backup.core.spec import parse_cluster
+settings = settings_from_document(parse_cluster(yaml.safe_load(open(sys.argv[1])), strict=True), sys.argv[2])
+print(json.dumps({"backup": to_environment(settings)}, indent=2))
+"""
+PRINT_SETTINGS = """
+import json
+from tests.core.run.test_releases import written_now
+print(json.dumps(written_now(), indent=2))
+"""
+
+
+class Recording:
+    """A commit, and the folder that it works in."""
+
+    def __init__(self, commit, folder):
+        self.commit = commit
+        self.out = RELEASES / commit
+        self.tree = folder / "tree"
+        self.world = World(folder)
+        self.config = ("--config", self.world.config)
+        self.environment = plain_environment(PYTHONPATH=str(self.tree / "src"))
+        self.tree.mkdir()
+        for each in filter(None, (commit, INCOMPLETE.get(commit))):
+            archive = subprocess.run(["git", "archive", each], cwd=ROOT, capture_output=True, check=True)
+            subprocess.run(["tar", "-x", "--skip-old-files"], input=archive.stdout, cwd=self.tree, check=True)
+        self.out.mkdir(exist_ok=True)
+
+    def python(self, *arguments, code=0):
+        """Run the commit's code, and return its output."""
+        command = [sys.executable, *map(str, arguments)]
+        done = subprocess.run(
+            command, env=self.environment, cwd=self.tree, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == code, done.stderr
+        return done.stdout
+
+    def run(self, *arguments, code=0):
+        """Run one of the commit's commands."""
+        return self.python("-m", "bao_backup", *arguments, code=code)
+
+    def has(self, command):
+        """Whether the commit has this command."""
+        return f"\n  {command} " in self.run("--help")
+
+    def back_up(self):
+        """Make a backup, and return its key."""
+        self.run("backup", *self.config, "--result", self.out / "result.json")
+        return json.loads((self.out / "result.json").read_text())["key"]
+
+    def record(self, server):
+        """Use every command of the commit that stores something."""
+        world, keys, signing = self.world, self.out / "unseal-keys.txt", self.world.folder / "secrets/signing"
+        keys.write_text(f"{server.unseal_key}\n")
+        (self.out / "root-token.txt").write_text(f"{server.root_token}\n")
+        world.target.mkdir()
+        world.set_token(server.root_token)
+        world.spec["connection"] = {"addresses": server.addresses}
+        signing.mkdir()
+        assert todays_program(["key", "generate", str(signing / "signing")]) == 0
+        signs = {"signing": {"secretRef": {"name": "signing"}}} if self.has("key") else {}
+        world.configure(world.document(**signs))
+        if self.commit in INCOMPLETE:
+            settings = self.python("-c", PRINT_FIRST_SETTINGS, world.config, world.folder / "secrets")
+            (self.out / "settings.json").write_text(settings)
+            self.config, self.environment = (), self.environment | json.loads(settings)["backup"]
+        key = self.back_up()
+        if self.commit == "3c741f80":
+            self.python("-c", SIGN_RECEIPT, world.target, key, signing / "signing.key")
+        if signs or self.commit == "3c741f80":
+            shutil.copy(signing / "signing.pub", self.out)
+        self.run("verify", key, *self.config)
+        if self.has("prove"):
+            self.run("prove", key, "--unseal-keys", keys, *self.config)
+        if self.has("pin"):
+            self.run("pin", key, "--until", "2100-01-01", "--reason", "an audit", *self.config)
+        if self.has("serve") and self.commit not in INCOMPLETE:
+            self.serve()
+        if self.has("accept"):
+            self.find_trouble(server, key, keys)
+            self.package_chart()
+        (self.out / "list.json").write_text(self.run("list", "--output", "json", *self.config))
+        shutil.copytree(world.target, self.out / "bucket")
+        if (self.tree / "tests/core/run/test_releases.py").exists():
+            (self.out / "settings.json").write_text(self.python("-c", PRINT_SETTINGS))
+
+    def serve(self):
+        """Let the manager make a backup, and keep its state."""
+        state, log = self.world.folder / "state", self.world.folder / "log"
+        command = ["serve", *self.config, "--state", state, "--listen", "127.0.0.1:0"]
+        with (
+            log.open("w") as out,
+            subprocess.Popen(
+                [sys.executable, "-m", "bao_backup", *command], env=self.environment, stdout=out, stderr=out
+            ) as manager,
+        ):
+            try:
+                wait_until("the manager", lambda: "1 cluster" in log.read_text(), seconds=60, log=log)
+                self.run("trigger", "prod", "--wait", "--state", state)
+            finally:
+                manager.terminate()
+        (self.out / "status.json").write_text(self.run("status", "--output", "json", "--state", state))
+        assert not list(state.glob("*-wal"))
+        shutil.copy(state / "state.db", self.out)
+
+    def package_chart(self):
+        """Keep the chart as Helm packages it."""
+        done = call_helm("package", self.tree / "deploy/chart", "--destination", self.tree)
+        assert done.returncode == 0, done.stderr
+        shutil.copy(next(self.tree.glob("*.tgz")), self.out / "chart.tgz")
+
+    def find_trouble(self, server, key, keys):
+        """A drill, a resealed copy, a damaged backup, and one that has shrunk."""
+        self.run("drill", key, "--unseal-keys", keys, "--server-binary", server.binary, *self.config)
+        into = ("--shares", "1", "--threshold", "1", "--into", self.world.target.as_uri())
+        resealed = self.run("reseal", key, "--unseal-keys", keys, *into, *self.config)
+        (self.out / "resealed-keys.txt").write_text(resealed)
+        damaged = self.back_up()
+        body = bytearray((self.world.target / damaged).read_bytes())
+        body[len(body) // 2] ^= 1
+        (self.world.target / damaged).write_bytes(body)
+        self.run("verify", damaged, *self.config, code=6)
+        for number in range(12):
+            server.ask("DELETE", f"secret/old/{number}")
+        self.back_up()
+
+
+def live_in(server):
+    """Secrets with versions and without, a policy and a login."""
+    server.ask("PUT", "sys/mounts/kv", {"type": "kv-v2"})
+    server.ask("PUT", "sys/auth/approle", {"type": "approle"})
+    server.policy("app", 'path "kv/data/app/*" { capabilities = ["read"] }')
+    server.ask("PUT", "auth/approle/role/app", {"token_policies": ["app"]})
+    for number in range(12):
+        server.write_secret(f"old/{number}", {"number": str(number)})
+    for version in SECRET_VERSIONS:
+        server.command("kv", "put", SECRET, *(f"{name}={value}" for name, value in version.items()))
+
+
+def record(commit):
+    """Record one commit anew."""
+    shutil.rmtree(RELEASES / commit, ignore_errors=True)
+    with tempfile.TemporaryDirectory() as name:
+        recording = Recording(commit, Path(name))
+        if commit == "510102f8":
+            recording.python("-c", WRITE_RESULT, recording.out / "result.json")
+        elif commit == "22c81dbb":
+            recording.package_chart()
+        else:
+            with RaftCluster(Path(name, "server"), program(OPENBAO_BEFORE), tls=False) as server:
+                live_in(server)
+                recording.record(server)
+
+
+if __name__ == "__main__":
+    for named in sys.argv[1:]:
+        record(named)

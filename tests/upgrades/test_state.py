@@ -1,0 +1,167 @@
+"""The state that an earlier `serve` left: commands use it as it is, and only `serve` migrates it."""
+
+import json
+import sqlite3
+from contextlib import closing
+from datetime import UTC, datetime
+
+import pytest
+from tests.cli.world import start
+from tests.harness.process import wait_until
+from tests.upgrades.releases import RELEASES, having, listed, lost, unpack
+
+from bao_backup.adapters.local.clusters import Clusters
+from bao_backup.adapters.local.database import Access, Database
+from bao_backup.adapters.local.exclusive import hold
+from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
+from bao_backup.adapters.local.schema import SCHEMA_VERSION
+from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
+
+every_state = pytest.mark.parametrize("commit", having("state.db"))
+#: The two layouts of version 1.
+FIRST, LATER = "0d356362", "7cf52847"
+
+
+def query(file, statement):
+    """The rows of a query, read without our code and without a trace beside the file."""
+    options = "mode=ro" if file.with_name(f"{file.name}-wal").exists() else "immutable=1"
+    with closing(sqlite3.connect(f"{file.as_uri()}?{options}", uri=True)) as connection:
+        return connection.execute(statement).fetchall()
+
+
+def version_of(file):
+    """The version of the schema."""
+    return query(file, "PRAGMA user_version")[0][0]
+
+
+def rows_of(file):
+    """Column -> its values."""
+    columns = (each for each in layout_of(file) if each[1])
+    return {f"{table}.{name}": query(file, f"SELECT {name} FROM {table}") for table, name in columns}
+
+
+def layout_of(file):
+    """The columns of all tables, and the indexes."""
+    return set(
+        query(file, "SELECT s.name, c.name FROM sqlite_schema s LEFT JOIN pragma_table_info(s.name) c")
+    )
+
+
+@pytest.fixture
+def file(world, commit):
+    """The commit's state.db, where commands look for it."""
+    unpack(commit, world)
+    return world.folder / "state" / "state.db"
+
+
+def test_every_earlier_version_is_recorded():
+    """Before a new migration: python -m tests.upgrades.record COMMIT."""
+    recorded = {version_of(RELEASES / commit / "state.db") for commit in having("state.db")}
+    assert recorded >= set(range(1, SCHEMA_VERSION))
+
+
+@every_state
+def test_status_shows_all_and_writes_nothing(command, commit, file):
+    """The older manager may be running, and must be able to start again."""
+    before = file.read_bytes()
+    shown = command("status", "--output", "json", config=None).json
+    assert lost(json.loads((RELEASES / commit / "status.json").read_text()), shown) == []
+    assert file.read_bytes() == before
+    with closing(Database(file, Access.READ)) as database, pytest.raises(InternalError, match="readonly"):
+        database.put_complaints(("written",))
+
+
+@pytest.mark.parametrize("commit", [LATER])
+def test_requests_and_locks_leave_the_schema_and_the_status(command, file, request):
+    """They are for the manager that runs, which is the older one."""
+    held = open(hold(file.parent), "rb")  # noqa: SIM115 - closed after the test
+    request.addfinalizer(held.close)
+    status = query(file, "SELECT status FROM cluster")
+    assert command("trigger", "prod", "--output", "json", config=None).json == {"request": "request-2"}
+    assert query(file, "SELECT count(*) FROM request WHERE cleared = 0") == [(1,)]
+    with RestoreLocks(file.parent, RestoreTarget("default", "prod", (), by_name=True)).hold(
+        datetime.now(UTC)
+    ):
+        assert "Restore" in query(file, "SELECT lock FROM cluster")[0][0]
+    assert query(file, "SELECT status FROM cluster") == status
+    assert version_of(file) == 1
+
+
+@pytest.mark.parametrize("commit", [FIRST])
+def test_the_first_layout_takes_no_request(command, file):
+    """It has no place for the result."""
+    before = file.read_bytes()
+    assert "start serve of this version" in command("trigger", "prod", config=None).complaint
+    assert file.read_bytes() == before
+
+
+@pytest.mark.parametrize("commit", [FIRST])
+def test_the_first_layout_under_the_second_version_is_completed(file):
+    """Version 0.1.0 left it so, and could not use it."""
+    with closing(sqlite3.connect(file)) as connection:
+        connection.executescript("CREATE TABLE secret (value TEXT NOT NULL); PRAGMA user_version = 2")
+    with closing(Database(file)) as database:
+        assert [row.name for row in Clusters(database).present()] == ["prod"]
+
+
+def test_a_command_leaves_an_emptied_file_to_the_manager(command, world):
+    """The manager reports the loss, so it must still find it."""
+    file = world.folder / "state" / "state.db"
+    file.parent.mkdir()
+    file.touch()
+    assert command("status", "--output", "json", config=None).json["clusters"] == []
+    assert file.read_bytes() == b""
+
+
+@every_state
+def test_a_migration_keeps_every_row_and_a_copy(file):
+    """The copy has what is only in the WAL yet, too. A current file needs none."""
+    with closing(sqlite3.connect(file, isolation_level=None)) as other:
+        other.execute("UPDATE event SET message = 'not checkpointed'")
+        version, before = version_of(file), rows_of(file)
+        Database(file).close()
+    assert version_of(file) == SCHEMA_VERSION
+    after = rows_of(file)
+    assert lost(before, after) == []
+    Database(file.with_name("new.db")).close()
+    assert layout_of(file) == layout_of(file.with_name("new.db"))
+    copies = [(each.name, version_of(each), rows_of(each)) for each in file.parent.glob("state.db.v*")]
+    assert copies == ([(f"state.db.v{version}", version, before)] if version < SCHEMA_VERSION else [])
+
+
+@pytest.mark.parametrize("commit", [FIRST])
+def test_no_migration_without_a_copy(file):
+    """The next start tries again."""
+    obstacle = file.with_name("state.db.v1")
+    obstacle.mkdir()
+    with pytest.raises(ConfigurationError, match="before it is migrated"):
+        Database(file)
+    assert version_of(file) == 1
+    assert not list(file.parent.glob("*.partial"))
+    obstacle.rmdir()
+    Database(file).close()
+    assert (version_of(file), version_of(obstacle)) == (SCHEMA_VERSION, 1)
+
+
+@pytest.mark.thorough
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("commit", [FIRST])
+def test_serve_goes_on_where_the_first_one_stopped(command, world, commit, file):
+    """It says where the copy is, counts on, and keeps the earlier backups."""
+    log = world.folder / "log"
+    options = ("--config", str(world.config), "--state", str(file.parent), "--listen", "127.0.0.1:0")
+    with log.open("w") as out, start("serve", *options, stdout=out, stderr=out) as manager:
+        try:
+            wait_until("the manager", lambda: "managing 1 cluster" in log.read_text(), seconds=120, log=log)
+            made = command("trigger", "prod", "--wait", "--output", "json", config=None)
+            world.set_token("token-of-nobody")
+            failed = command("trigger", "prod", "--wait", "--output", "json", config=None)
+        finally:
+            manager.terminate()
+    assert (made.code, made.json["outcome"]) == (0, "Succeeded"), made.err
+    assert (failed.code, failed.json["exitCode"], failed.json["reason"]) == (2, 2, "TokenUnknown")
+    assert f"{file}.v1" in log.read_text()
+    (cluster,) = command("status", "--output", "json", config=None).json["clusters"]
+    assert cluster["status"]["backup"]["successfulBackups"] > 1
+    assert world.files() >= {made.json["key"], *(each["key"] for each in listed(commit))}

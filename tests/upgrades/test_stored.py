@@ -1,0 +1,155 @@
+"""What an earlier commit stored in a target, today's program lists, verifies, opens and restores."""
+
+import json
+import re
+from datetime import datetime, timedelta
+
+import msgspec
+import pytest
+from tests.cli.world import World
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, program
+from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS, having, listed, lost, unpack
+
+from bao_backup.core.run.result import decode_result
+
+#: The commit that first wrote each version of a format, and a file of it.
+FORMATS = {
+    "receipt 1": ("4d400a66", "bucket/*/*/*.snap.json"),
+    "result 1": ("510102f8", "result.json"),
+    "state 1": ("0d356362", "state.db"),
+    "state 2": ("ee33b36f", "state.db"),
+    "settings 1": ("4d400a66", "settings.json"),
+    "settings 2": ("cf10b88b", "settings.json"),
+    "settings 3": ("3e20a04f", "settings.json"),
+    "attestation 1": ("3c741f80", "bucket/*/*/*.taken-*"),
+    "opened 1": ("7cf52847", "bucket/*/*/*.opened-*"),
+    "pin 1": ("559745f8", "bucket/*/*/*.pinned-*"),
+}
+every_target = pytest.mark.parametrize("commit", having("bucket"))
+
+
+@pytest.fixture(autouse=True)
+def _soon_after(request, time_machine):
+    """The backups are a week old, whenever the test runs."""
+    if "commit" in request.fixturenames and request.getfixturevalue("commit") in having("bucket"):
+        newest = listed(request.getfixturevalue("commit"))[0]
+        time_machine.move_to(datetime.fromisoformat(newest["taken"]) + timedelta(days=7))
+
+
+def oldest(commit):
+    """The key of the backup that the commit verified, opened and pinned, as far as it could."""
+    return listed(commit)[-1]["key"]
+
+
+def keys_of(commit):
+    """Options with the unseal keys."""
+    return "--unseal-keys", str(RELEASES / commit / "unseal-keys.txt")
+
+
+def test_every_format_is_recorded():
+    """The other tests take what they find."""
+    assert [name for name, (commit, file) in FORMATS.items() if not any((RELEASES / commit).glob(file))] == []
+
+
+@every_target
+def test_backups_and_receipts_are_listed_as_before(command, world, commit):
+    """With their damage, pins and attestations."""
+    unpack(commit, world)
+    assert lost(listed(commit), command("list", "--output", "json").json["backups"]) == []
+    for backup in listed(commit):
+        if backup["proven"]:
+            receipt = json.loads((world.target / f"{backup['key']}.json").read_bytes())
+            assert lost(receipt, command("show", backup["key"], "--output", "json").json) == []
+
+
+@every_target
+def test_backups_are_verified_and_opened(command, world, commit):
+    """Nothing that was stored is changed by that."""
+    unpack(commit, world)
+    before = {name: (world.target / name).read_bytes() for name in world.files()}
+    verdicts = {each["key"]: each["verdict"] for each in command("verify", "--all", "-o", "json").json}
+    assert verdicts == {each["key"]: "Failed" if each.get("damaged") else "Proven" for each in listed(commit)}
+    assert command("prove", oldest(commit), *keys_of(commit)).code == 0
+    for number, fields in enumerate(SECRET_VERSIONS, 1):
+        version = ("--version", str(number), "--output", "json")
+        answer = command("secrets", "get", oldest(commit), SECRET, *keys_of(commit), *version)
+        assert answer.json["data"]["data"] == fields
+    changed = [n for n in world.files() & before.keys() if (world.target / n).read_bytes() != before[n]]
+    assert changed == []
+
+
+@every_target
+def test_the_report_reads_every_attestation(command, world, commit):
+    """Also the first form of `opened`, which has no envelope."""
+    unpack(commit, world)
+    report = command("report", "--output", "json").json
+    found = {(each["key"], finding["kind"]) for each in report["backups"] for finding in each["findings"]}
+    names = (re.fullmatch(r"(.*\.snap)\.(verified|opened|drilled)-.*", name) for name in world.files())
+    assert found >= {name.groups() for name in names if name}
+    good = {each["key"]: each["good"] for each in report["backups"]}
+    assert all(good[each["key"]] == each["proven"] for each in listed(commit) if "kind" not in each)
+    assert report["rejected"] == []
+
+
+@pytest.mark.parametrize("commit", having("signing.pub"))
+def test_signatures_count(command, world, commit):
+    """For the key that made them, and for no other."""
+    unpack(commit, world)
+    other = next(each for each in having("signing.pub") if each != commit)
+    for owner, code in ((commit, 0), (other, 5)):
+        trusted = ("--trusted-key", str(RELEASES / owner / "signing.pub"))
+        assert command("verify", "latest", *trusted).code == code
+
+
+@pytest.mark.parametrize("commit", [each for each in having("bucket") if "pinnedUntil" in listed(each)[-1]])
+def test_pins_hold(command, world, commit):
+    """Retention would delete the backup only after the pin is gone."""
+    unpack(commit, world)
+    for mark in world.target.rglob("*.shrunk-*"):
+        assert command("accept", mark.name.partition(".shrunk")[0]).code == 0
+    world.configure(world.document(retention={"maxCount": 1}))
+
+    def is_kept():
+        plan = command("prune", "--dry-run", "--output", "json").json["plan"]
+        return {each["backup"]["key"]: each["keep"] for each in plan}[oldest(commit)]
+
+    assert is_kept()
+    assert command("unpin", oldest(commit)).code == 0
+    assert not is_kept()
+
+
+def test_a_resealed_copy_opens_with_its_printed_keys(command, world):
+    """As `reseal` printed them."""
+    unpack("071aebba", world)
+    (copy,) = (each["key"] for each in listed("071aebba") if each.get("kind") == "break-glass")
+    keys = RELEASES / "071aebba" / "resealed-keys.txt"
+    assert command("prove", copy, "--unseal-keys", str(keys)).code == 0
+
+
+@pytest.mark.parametrize("commit", having("result.json"))
+def test_results_are_read(commit):
+    """A run that began before an upgrade ends after it."""
+    written = (RELEASES / commit / "result.json").read_bytes()
+    assert lost(json.loads(written), json.loads(msgspec.json.encode(decode_result(written)))) == []
+
+
+@pytest.mark.servers
+def test_backups_are_restored(command, tmp_path):
+    """The first receipt, and a signed backup of the last 0.1.0, in turn into a real server."""
+    with RaftCluster(tmp_path / "server", program(OPENBAO), tls=False) as server:
+        for commit in ("4d400a66", "071aebba"):
+            world, recorded = World(tmp_path / commit), RELEASES / commit
+            unpack(commit, world)
+            world.set_token(server.root_token)
+            world.spec["connection"] = {"addresses": server.addresses}
+            world.configure()
+            signed = (recorded / "signing.pub").exists()
+            trusted = ("--trusted-key", str(recorded / "signing.pub")) if signed else ()
+            options = ("--yes", "--force", "--no-safety-backup", *trusted)
+            answer = command("restore", "--key", oldest(commit), *options, config=world.config)
+            assert "RestoreSealed" in answer.err
+            server.unseal_key = (recorded / "unseal-keys.txt").read_text().strip()
+            server.root_token = (recorded / "root-token.txt").read_text().strip()
+            server.heal()
+            assert server.ask("GET", SECRET.replace("/", "/data/", 1))["data"]["data"] == SECRET_VERSIONS[-1]
