@@ -13,22 +13,25 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.storage import login_in_words, open_store
+from bao_backup.adapters.storage import expiries_of_credentials, login_in_words, open_store
 from bao_backup.adapters.system import SystemClock, read_secret_folder, require_credentials
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.ports import Bao, Store
 from bao_backup.signals import acknowledge_interrupt
 
-if TYPE_CHECKING:  # only drills load it
+if TYPE_CHECKING:  # only drills load them
+    from bao_backup.core.drill.server_choice import Release
     from bao_backup.ports.drill import IsolatedServer, ServerSetup
 
 
@@ -48,6 +51,27 @@ def login_of_location(location: BackupLocation, environment: Mapping[str, str] |
     if folder:
         return f"{login_in_words(location.target, require_credentials(folder))}, from {folder}"
     return login_in_words(location.target, os.environ if environment is None else environment)
+
+
+def expiries_of_location(
+    target: Target, files: CredentialFiles, environment: Mapping[str, str] | None = None
+) -> tuple[Expiry, ...]:
+    """When a store's credentials end. Nothing for unusable ones: opening the store reports those."""
+    try:
+        given = read_secret_folder(files.folder) if files.folder else environment
+        return expiries_of_credentials(target, os.environ if given is None else given)
+    except ConfigurationError:
+        return ()
+
+
+def expiry_of_signing_key(settings: RunSettings, signing_key: SigningKey | None) -> tuple[Expiry, ...]:
+    """When `spec.backup.trustedKeys` stops trusting the run's own key. Raises ConfigurationError."""
+    if signing_key is None:
+        return ()
+    named = zip(settings.trusted_keys, trusted_keys_of(settings.trusted_keys), strict=True)
+    ends = [trusted.not_after for trusted, key in named if key.key_id == signing_key.key_id]
+    limited = [end for end in ends if end is not None]
+    return expiry_of(Credential.SIGNING_KEY, max(limited, default=None) if limited == ends else None)
 
 
 def _open(target: Target, files: CredentialFiles, environment: Mapping[str, str] | None) -> Store:
@@ -110,7 +134,7 @@ def read_trusted_keys(files: Sequence[Path]) -> tuple[TrustedKey, ...]:
     keys = []
     for file in files:
         try:
-            pem = file.read_text(encoding="ascii", errors="replace")
+            pem = decode_text(file.read_bytes(), "replace")
         except OSError as error:
             why = (error.strerror or "failed").lower()
             raise ConfigurationError(f"read the trusted key {file}", why) from error
@@ -139,34 +163,26 @@ def connect(settings: ServerAccess) -> Bao:
     return HttpBao(replace(settings, auth=auth), prove_identity=prove_identity)
 
 
-def open_drill_server(program: Path | None, backup_version: str) -> tuple[IsolatedServer, ServerSetup]:
+def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedServer, ServerSetup]:
     """An isolated server for a drill, from this program or one on the PATH.
 
-    Raises DrillServerMissingError if none can load a backup of this version, NotIsolatedError.
+    Raises DrillServerMissingError if none fits a backup of this release, NotIsolatedError.
     """
-    from bao_backup.adapters.drill.programs import find_programs, read_program
+    from bao_backup.adapters.drill.programs import find_program
     from bao_backup.adapters.drill.server import NamespacedServer
     from bao_backup.adapters.openbao.setup import HttpServerSetup
-    from bao_backup.core.drill.server_choice import choose_server
-    from bao_backup.core.errors.drill import DrillServerMissingError
 
-    programs = [read_program(program)] if program else list(find_programs())
-    chosen = choose_server(programs, backup_version)
-    if chosen is None:
-        there = ", ".join(f"{each.path} {each.version}" for each in programs) or "none on the PATH"
-        why = f"the backup is of version {backup_version or 'unknown'}; server programs: {there}"
-        raise DrillServerMissingError("find a server for the drill", why)
-    server = NamespacedServer(chosen)
+    server = NamespacedServer(find_program(program, backup))
     return server, HttpServerSetup(server.address)
 
 
 @contextmanager
-def stopped_by_signals(seconds: float | None = None, *, last: bool = False) -> Iterator[Cancellation]:
-    """A Cancellation that SIGTERM and SIGINT trigger, with an optional deadline in seconds.
+def stopped_by_signals(*, last: bool = False) -> Iterator[Cancellation]:
+    """A Cancellation that SIGTERM and SIGINT trigger.
 
     A second SIGINT ends the program at once. After the `last` run of a process, signals are ignored.
     """
-    stop = Cancellation(SystemClock(), seconds)
+    stop = Cancellation(SystemClock())
 
     def cancel_run(number: int, _frame: FrameType | None) -> None:
         if number == signal.SIGINT:
@@ -176,6 +192,7 @@ def stopped_by_signals(seconds: float | None = None, *, last: bool = False) -> I
 
     before = {number: signal.signal(number, cancel_run) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})  # see `cli.main.run`
         yield stop
     finally:
         for number, handler in before.items():

@@ -34,6 +34,13 @@ def test_a_backup_can_be_found_verified_and_downloaded(
     assert capfd.readouterr() == ("", "")
 
 
+def test_a_backup_before_an_upgrade(catalogue: Catalogue, server: Server) -> None:
+    """It is listed with its class."""
+    result = catalogue.back_up(server, kind="pre-upgrade")
+    assert [(each.key, each.kind) for each in catalogue.backups()] == [(result.key, "pre-upgrade")]
+    assert catalogue.receipt().trigger == "PreUpgrade"
+
+
 def test_backups_of_threads_in_the_same_second_are_separate(catalogue: Catalogue, server: Server) -> None:
     """Each thread gets its own backup: none finds, or replaces, that of another one."""
     with (

@@ -1,4 +1,4 @@
-"""The examples in docs/python.md run unchanged, with a local server and folder."""
+"""The examples in docs/how-to/python.md run unchanged, with a local server and folder."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from bao_backup.adapters.devserver import DevelopmentServer
 
-PAGE = Path(__file__).parents[2] / "docs" / "python.md"
+PAGE = Path(__file__).parents[2] / "docs/how-to/python.md"
 
 
 def test_every_example_of_the_page_runs(
@@ -17,7 +17,12 @@ def test_every_example_of_the_page_runs(
 ) -> None:
     """The examples print the expected results."""
     page = PAGE.read_text(encoding="utf-8")
-    here = {"s3://backups/team-a": target, "https://vault-0.example:8200": running.address}
+    Path("second").mkdir()
+    here = {
+        "s3://elsewhere/team-a": Path("second").absolute().as_uri(),
+        "s3://backups/team-a": target,
+        "https://vault-0.example:8200": running.address,
+    }
     for example, real in here.items():
         assert example in page
         page = page.replace(example, real)
@@ -28,5 +33,6 @@ def test_every_example_of_the_page_runs(
     printed = capsys.readouterr().out
     assert "Proven" in printed
     assert "ObjectNotFound 5" in printed
+    assert "1 copied" in printed
     assert "100%" in printed
     assert Path("vault.snap").is_file()

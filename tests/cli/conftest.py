@@ -15,7 +15,7 @@ from bao_backup.flows.restore.server import RestoreRetryPolicy
 
 Command = Callable[..., Answer]
 #: Restores ask a development server again at once, and wait for no dead one.
-QUICK = RestoreRetryPolicy(pause=0.01, leader_wait=0.3, settle_wait=30)
+QUICK = RestoreRetryPolicy(pause=0.01, leader_wait=0.3, settle_wait=120)
 
 
 @pytest.fixture

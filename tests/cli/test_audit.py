@@ -19,9 +19,10 @@ from bao_backup.cli.program import COMMANDS, program
 
 #: Commands that only read the catalogue or write files for people, and the managers, which have logs.
 HARMLESS = {
+    *("notify", "notify test"),
     *("check", "completion", "convert", "crds", "dev-server", "diff", "download", "init", "inspect"),
     *("list", "policy", "report", "schema", "scrub", "show", "status", "verify"),
-    *("key", "key generate", "operator", "secrets", "serve"),
+    *("key", "key generate", "operator", "secrets", "serve", "health"),
 }
 
 

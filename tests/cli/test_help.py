@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
 from tests.cli.conftest import Command
 
 from bao_backup import __version__
-from bao_backup.cli.program import COMMANDS
+from bao_backup.cli.program import COMMANDS, program
 
 ROOT = Path(__file__).parents[2]
 
@@ -38,6 +39,31 @@ def test_the_program_lists_its_commands_and_exit_codes(command: Command) -> None
     assert all(f"{code} " in answer.out.partition("Exit codes:")[2] for code in range(10))
 
 
+def sections_of(text):
+    """Title -> the first word of each entry."""
+    found = re.findall(r"^(\w[\w ]*):\n((?:  .*\n)+)", text, re.MULTILINE)
+    return {title: re.findall(r"^  (?:-\w, )?(\S+)", lines, re.MULTILINE) for title, lines in found}
+
+
+def test_commands_are_grouped_by_task(command):
+    """Everyday ones first."""
+    sections = sections_of(command("--help", config=None).out)
+    assert list(sections)[:2] == ["Options", "Back up and restore"]
+    assert {"verify", "prove", "drill"} <= set(sections["Check stored backups"])
+
+
+def test_a_long_list_of_options_is_grouped(command):
+    """The command's own come first, and none is lost. A short list stays whole."""
+    sections = sections_of(command("secrets", "restore", "--help", config=None).out)
+    assert list(sections) == ["Options", "Cluster and target", "Server", "Keys", "Output"]
+    assert "--yes" in sections["Options"]
+    assert "--unseal-keys" in sections["Keys"]
+    options = program.get_command(None, "secrets").commands["restore"].params
+    known = [name for option in options for name in option.opts if name.startswith("--")]
+    assert sorted(name for names in sections.values() for name in names) == sorted([*known, "--help"])
+    assert list(sections_of(command("show", "--help", config=None).out)) == ["Options"]
+
+
 def test_h_is_help(command: Command) -> None:
     """As everywhere."""
     short, long = command("list", "-h", config=None), command("list", "--help", config=None)
@@ -53,8 +79,9 @@ def test_a_mistyped_command_is_told_the_right_one(command: Command) -> None:
 
 
 def test_the_version(command: Command) -> None:
-    """Name and number."""
-    assert command("--version", config=None).out == f"bao-backup, version {__version__}\n"
+    """Name and number, and the commit in a checkout."""
+    out = command("--version", config=None).out
+    assert re.fullmatch(rf"bao-backup, version {__version__}( \(commit [0-9a-f]{{8}}(-dirty)?\))?\n", out)
 
 
 def test_nothing_at_all_is_answered_with_help(command: Command) -> None:

@@ -31,8 +31,8 @@ ENDS = {"|", "||", "&", "&&", ">", "<"}
 #: These are for pods and for tools.
 NOT_FOR_PEOPLE = {"operator", "crds", "schema", "completion"}
 README = ROOT / "README.md"
-EVERYDAY = ROOT / "docs" / "everyday.md"
-FIRST_BACKUP = ROOT / "docs" / "first-backup.md"
+EVERYDAY = ROOT / "docs/how-to/everyday.md"
+FIRST_BACKUP = ROOT / "docs/start/first-backup.md"
 
 
 def code_of(text: str) -> Iterator[tuple[str, str]]:
@@ -92,7 +92,7 @@ def test_one_page_shows_every_command_that_people_use() -> None:
     """Only commands for pods and tools may be missing. The README shows a few, and links to the page."""
     shown = {line.split()[1] for page, line in shown_commands() if page == EVERYDAY}
     assert set(COMMANDS) - shown == NOT_FOR_PEOPLE
-    assert "(docs/everyday.md)" in README.read_text(encoding="utf-8")
+    assert "(docs/how-to/everyday.md)" in README.read_text(encoding="utf-8")
 
 
 def test_one_way_to_install() -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from tests.cli.world import Answer, World
 from tests.harness.process import OBEYS_FILE_MODES
+from tests.harness.storage.azure_identities import Machine
 
 pytestmark = pytest.mark.servers  # a process for each case
 
@@ -57,9 +58,10 @@ def test_a_closed_home_holds_no_cloud_login(
     closed: Path, world: World, monkeypatch: pytest.MonkeyPatch, target: str
 ) -> None:
     """As after `sudo -u`, which may keep HOME: the command answers as it does with an empty home."""
-    monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", "http://127.0.0.1:1")
     answers = []
-    for home in (world.folder, closed):
-        monkeypatch.setenv("HOME", str(home))
-        answers.append(run(f"list --target {target}&endpoint=https://127.0.0.1:1"))
+    with Machine(client="another") as machine:
+        monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
+        for home in (world.folder, closed):
+            monkeypatch.setenv("HOME", str(home))
+            answers.append(run(f"list --target {target}&endpoint=https://127.0.0.1:1"))
     assert answers[0] == answers[1]

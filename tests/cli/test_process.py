@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.cli.world import Answer, World, finish, plain_environment, start
+from tests.cli.world import TIMEOUT, Answer, World, finish, plain_environment, start
 from tests.core.snapshot.archives import GENUINE
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -108,7 +108,7 @@ def test_ctrl_c_while_it_waits_for_a_leader(world: World) -> None:
 def test_ctrl_c_while_a_store_does_not_answer(world: World, name: str) -> None:
     """The program ends even while the storage library is busy for minutes."""
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        silent.settimeout(60)
+        silent.settimeout(TIMEOUT)
         endpoint = f"http://127.0.0.1:{silent.getsockname()[1]}"
         s3 = {"provider": "s3", "bucket": "b", "endpoint": endpoint}
         world.configure(world.document(target={**s3, "credentialsSecretRef": {"name": "keys"}}))

@@ -14,19 +14,26 @@ from typing import Any
 
 import yaml
 from tests.core.snapshot.archives import prove
+from tests.harness.process import SLOWER
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import backup_key, receipt_key, short_id
 from bao_backup.core.catalog.receipt import Receipt, Verification, encode_receipt, identity_of
 from bao_backup.core.snapshot.writer import build_archive
 
+#: How long a process may take, in seconds.
+TIMEOUT = 60 * SLOWER
 FIRST = datetime(2026, 11, 1, 2, tzinfo=UTC)
 DAY = timedelta(days=1)
 RECORDS = ((b"core/lock", b"PRIVATE VALUE"), (b"sys/policy/backup", b"PRIVATE VALUE"))
 #: What no variable of the machine may change.
 CONFIGURING = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_", "AWS_", "STATE_DIRECTORY")
 #: The machine is not asked for an identity.
-NOT_ASKED = {"AWS_EC2_METADATA_DISABLED": "true"}
+NOT_ASKED = {
+    "AWS_EC2_METADATA_DISABLED": "true",
+    "GCE_METADATA_HOST": "127.0.0.1:9",
+    "AZURE_POD_IDENTITY_AUTHORITY_HOST": "http://127.0.0.1:9",
+}
 
 
 @dataclass(frozen=True)
@@ -158,5 +165,5 @@ def start(
 
 def finish(process: subprocess.Popen[str]) -> Answer:
     """Wait for its end."""
-    out, err = process.communicate(timeout=60)
+    out, err = process.communicate(timeout=TIMEOUT)
     return Answer(process.returncode, out or "", err or "")

@@ -16,7 +16,7 @@ CORE = Path(bao_backup.core.__file__).parent
 MODULES = sorted(CORE.rglob("*.py"))
 
 #: What the core may load beside the standard library; msgspec itself loads typing_extensions.
-ALLOWED = {"bao_backup", "cronsim", "msgspec", "typing_extensions"}
+ALLOWED = {"bao_backup", "cronsim", "isal", "msgspec", "typing_extensions"}
 #: Modules of the standard library that reach the world, and functions that ask it.
 WORLD = {
     "asyncio", "http", "io", "logging", "multiprocessing", "os", "pathlib", "random", "secrets", "shutil",
@@ -55,7 +55,7 @@ def impurities(source: str) -> list[str]:
     return found
 
 
-def test_importing_the_core_loads_the_standard_library_msgspec_and_cronsim_only() -> None:
+def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_only() -> None:
     """In a separate interpreter, for every module of the core."""
     answer = subprocess.run(
         [sys.executable, "-c", LOAD, *(module_name(path) for path in MODULES)],

@@ -11,6 +11,7 @@ import termios
 import time
 
 import pytest
+from tests.harness.process import SLOWER
 
 ASK = """
 from bao_backup.core.errors.base import InterruptedRunError
@@ -26,7 +27,7 @@ with stopped_by_signals() as stop:
 
 def read_until(master: int, text: str) -> str:
     """The terminal's output until this text appears."""
-    shown, deadline = "", time.monotonic() + 30
+    shown, deadline = "", time.monotonic() + 30 * SLOWER
     while text not in shown:
         assert time.monotonic() < deadline, shown
         if select.select([master], [], [], 0.1)[0]:
@@ -45,7 +46,7 @@ def test_what_is_typed_is_not_shown(typed: str, answer: str) -> None:
     assert not termios.tcgetattr(slave)[3] & termios.ECHO
     os.write(master, typed.encode())
     assert "hidden" not in read_until(master, answer)
-    assert process.wait(30) == 0
+    assert process.wait(30 * SLOWER) == 0
     assert termios.tcgetattr(slave)[3] & termios.ECHO
     os.close(master)
     os.close(slave)

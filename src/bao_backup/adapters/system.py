@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import ctypes
+import os
 import resource
 import time
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.storage.settings import CREDENTIAL_NAMES
+from bao_backup.core.storage.credential_files import parse_credentials
+from bao_backup.core.storage.settings import KNOWN_CREDENTIALS, find_credentials
 
 #: A credential is small; a service account's key has a few kilobytes.
 LARGEST_SECRET = 1024 * 1024
-#: All names of storage credentials in a Secret.
-KNOWN_CREDENTIALS = frozenset(name for names in CREDENTIAL_NAMES.values() for name in names)
 #: mallopt's parameters (malloc.h of glibc).
 M_MMAP_THRESHOLD = -3
 M_TRIM_THRESHOLD = -1
@@ -34,28 +35,42 @@ class SystemClock:
 
 
 def read_secret_folder(folder: str) -> Mapping[str, str]:
-    """The storage credentials in the folder of a mounted Secret, by file name.
+    """The storage credentials in the folder of a mounted Secret, by file name, or those in one file.
 
     Other files are not read. Raises ConfigurationError that names the folder or file, never a value.
     """
     path = Path(folder)
     doing = f"read the credentials in {folder}"
+    if os.path.exists(path) and not os.path.isdir(path):
+        return _read_credentials_file(path, doing)
     values: dict[str, str] = {}
     try:
         for name in sorted(KNOWN_CREDENTIALS & {file.name for file in path.iterdir()}):
             file = path / name
             if file.stat().st_size > LARGEST_SECRET:
                 raise ConfigurationError(doing, f"{name} is too large to be one")
-            # Editors on Windows may write a byte order mark.
-            values[name] = file.read_text(encoding="utf-8-sig")
+            values[name] = decode_text(file.read_bytes())
     except OSError as error:
         raise ConfigurationError(
             doing,
             (error.strerror or "unreadable").lower(),
             hint="create it with a file for each key, as accessKeyId and secretAccessKey",
         ) from error
-    except UnicodeDecodeError as error:
-        raise ConfigurationError(doing, f"{name} is not text") from error
+    except UnicodeDecodeError:
+        raise ConfigurationError(doing, f"{name} is not text") from None  # the cause holds the credential
+    return values
+
+
+def _read_credentials_file(path: Path, doing: str) -> Mapping[str, str]:
+    if not os.path.isfile(path):
+        why = "it is no regular file, and credentials are read again while they are in use"
+        raise ConfigurationError(doing, why, hint="name a file or a folder, or set the variables")
+    text = decode_text(read_secret_file(path, "credentials"), "replace")
+    values = parse_credentials(text, os.environ.get("AWS_PROFILE", "").strip(), doing)
+    # Without keys, the machine's identity would be used silently.
+    if not find_credentials(values).keys() - {"region", "caCert"}:
+        hint = "write lines such as AWS_ACCESS_KEY_ID=..., or give an AWS credentials file with keys"
+        raise ConfigurationError(doing, "the file has no credentials of a store", hint=hint)
     return values
 
 

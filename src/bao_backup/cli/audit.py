@@ -14,8 +14,8 @@ from bao_backup.core.errors.base import BaoBackupError
 AUDITED = frozenset(
     {
         *("backup", "restore", "root-token", "prune", "accept", "pin", "unpin", "trigger", "drill"),
-        *("prove", "reseal", "copy"),
-        *("secrets list", "secrets get", "secrets diff", "secrets restore"),
+        *("prove", "reseal", "copy", "browse"),
+        *("secrets list", "secrets get", "secrets diff", "secrets history", "secrets restore"),
     }
 )
 #: Parameters that hold no secret: which backup and secret is meant, and what was overridden. No URL is here,
@@ -24,7 +24,8 @@ SHOWN = frozenset(
     {
         *("cluster", "key", "what", "old", "new", "path", "namespace", "version", "field", "raw"),
         *("latest", "before", "file", "force", "accept_other_keys", "no_safety_backup", "find_out", "yes"),
-        *("dry_run", "cluster_id", "until", "reason", "kubernetes"),
+        *("dry_run", "cluster_id", "until", "reason", "kubernetes", "follow_leader"),
+        *("recursive", "overwrite", "since", "values"),
     }
 )
 

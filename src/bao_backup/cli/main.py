@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import sys
 import threading
 from collections.abc import Sequence
@@ -11,6 +12,9 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from bao_backup.flows.restore.server import RestoreRetryPolicy
+
+#: The commands that write a result after SIGTERM.
+_LEAVE_RESULTS = frozenset({"backup", "check", "copy", "drill", "prune", "scrub"})
 
 
 def main(arguments: Sequence[str] | None = None, *, restore_retry: RestoreRetryPolicy | None = None) -> int:
@@ -39,9 +43,12 @@ def run_for_kubectl() -> None:
 
 def run() -> None:
     """The console script."""
+    if sys.argv[1:] and sys.argv[1] in _LEAVE_RESULTS:
+        # SIGTERM waits while the program loads, until `wiring.stopped_by_signals` can turn it into a result.
+        signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     code = main()
-    if any(thread.daemon and thread.name == "upload" for thread in threading.enumerate()):
-        # A store that hangs blocks its upload's thread: exit without waiting for it.
+    if any(thread.daemon and thread.name in {"upload", "task"} for thread in threading.enumerate()):
+        # A store that hangs blocks a thread: exit without waiting for it.
         with suppress(AttributeError, OSError, ValueError):  # a closed stream needs no flush
             sys.stdout.flush()
         os._exit(code)

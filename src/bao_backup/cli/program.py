@@ -12,6 +12,7 @@ from click.exceptions import NoArgsIsHelpError
 
 from bao_backup import __version__
 from bao_backup.cli.audit import add_audit
+from bao_backup.cli.help import group_options
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.manager import load
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
@@ -26,42 +27,56 @@ NAME = "bao-backup"
 #: The shell's completion script calls the program with this variable.
 COMPLETE = "_BAO_BACKUP_COMPLETE"
 
-#: Command -> its module, and its line in the help.
-COMMANDS = {
-    "init": ("init.command", "Write a first configuration, and try it at once."),
-    "convert": ("convert", "Turn the configuration of another backup tool into documents."),
-    "backup": ("backup", "Back up one cluster once."),
-    "restore": ("restore.command", "Restore a backup into a cluster, after showing what it overwrites."),
-    "check": ("check", "Test a configuration before the first scheduled backup."),
-    "list": ("catalog.catalogue", "List the backups in a store."),
-    "show": ("catalog.catalogue", "Show the receipt and the contents of one backup."),
-    "root-token": ("root_token", "Make a root token from unseal keys, where no login is left."),
-    "verify": ("catalog.verify", "Read stored backups again and verify them."),
-    "scrub": ("catalog.scrub", "Read stored backups again in turn, within a budget."),
-    "prune": ("catalog.prune", "Apply the retention policy, or print its plan."),
-    "download": ("catalog.download", "Download a backup into a file, and verify it."),
-    "copy": ("catalog.copy", "Copy backups into a second target."),
-    "inspect": ("catalog.inspect", "Show the contents of a snapshot. Needs no key."),
-    "report": ("catalog.report", "Report to an auditor what was backed up and proven."),
-    "diff": ("catalog.diff", "Compare two backups. Needs no key."),
-    "accept": ("catalog.accept", "Accept a backup that holds far less than the one before."),
-    "prove": ("barrier.prove", "Prove that the unseal keys open a whole backup."),
-    "drill": ("drill", "Restore a backup into an isolated server, and prove that it serves the data."),
-    "secrets": ("barrier.secrets", "List, read, compare and restore single secrets of a backup."),
-    "reseal": ("barrier.reseal", "Copy a backup under new unseal keys."),
-    "pin": ("catalog.pin", "Protect a backup from retention."),
-    "unpin": ("catalog.pin", "Let retention delete a backup again."),
-    "key": ("key", "Create a key that signs backups."),
-    "serve": ("serve", "Schedule backups without Kubernetes."),
-    "operator": ("operator", "Schedule backups as Jobs on Kubernetes."),
-    "trigger": ("manager.trigger", "Ask the manager for a backup now."),
-    "status": ("manager.status", "Show the state of all clusters of a manager."),
-    "policy": ("policy", "Print the least rights that runs need in the store and in OpenBao."),
-    "schema": ("schema", "Print the JSON Schema of documents, for editors."),
-    "crds": ("crds", "Print the CRDs of the documents, for Kubernetes."),
-    "dev-server": ("development", "Run a development server that speaks OpenBao's snapshot API."),
-    "completion": ("completion", "Print the shell's completion script."),
+#: Task -> command -> its module, and its line in the help. Everyday ones come first.
+TASKS = {
+    "Back up and restore": {
+        "backup": ("backup", "Back up one cluster once."),
+        "list": ("catalog.catalogue", "List the backups in a store."),
+        "show": ("catalog.show", "Show the receipt and the contents of one backup."),
+        "restore": ("restore.command", "Restore a backup into a cluster. Shows first what it overwrites."),
+        "secrets": ("barrier.secrets", "List, read, compare and restore single secrets of a backup."),
+        "browse": ("barrier.browse", "Read a backup with bao or vault, from a throwaway server."),
+        "download": ("catalog.download", "Download a backup into a file, and verify it."),
+        "root-token": ("root_token", "Make a root token from unseal keys, where no login is left."),
+    },
+    "Schedule": {
+        "status": ("manager.status", "Show the state of all clusters of a manager."),
+        "health": ("manager.health", "Say in one line whether all is backed up, for monitoring."),
+        "trigger": ("manager.trigger", "Ask the manager for a backup now."),
+        "serve": ("serve", "Schedule backups without Kubernetes."),
+        "operator": ("operator", "Schedule backups as Jobs on Kubernetes."),
+    },
+    "Check stored backups": {
+        "verify": ("catalog.verify", "Read stored backups again and verify them."),
+        "scrub": ("catalog.scrub", "Read stored backups again in turn, within a budget."),
+        "prove": ("barrier.prove", "Prove that the unseal keys open a whole backup."),
+        "drill": ("drill", "Restore a backup into a network-isolated server, and read it."),
+        "inspect": ("catalog.inspect", "Show the contents of a snapshot. Needs no key."),
+        "diff": ("catalog.diff", "Compare two backups. Needs no key."),
+        "report": ("catalog.report", "Report to an auditor what was backed up and proven."),
+    },
+    "Keep and delete": {
+        "prune": ("catalog.prune", "Apply the retention policy, or print its plan."),
+        "pin": ("catalog.pin", "Protect a backup from retention."),
+        "unpin": ("catalog.pin", "Let retention delete a backup again."),
+        "accept": ("catalog.accept", "Accept a backup that has shrunk."),
+        "copy": ("catalog.copy", "Copy backups into a secondary target."),
+        "reseal": ("barrier.reseal", "Copy a backup under new unseal keys."),
+    },
+    "Set up": {
+        "init": ("init.command", "Write a first configuration, and try it at once."),
+        "check": ("check", "Test a configuration before the first scheduled backup."),
+        "notify": ("notify", "Send a trial message to the receivers of notifications."),
+        "policy": ("policy", "Print least-privilege permissions for the store and OpenBao."),
+        "convert": ("convert", "Turn the configuration of another backup tool into documents."),
+        "key": ("key", "Create a key that signs backups."),
+        "schema": ("schema", "Print the JSON Schema of documents, for editors."),
+        "crds": ("crds", "Print the CRDs of the documents, for Kubernetes."),
+        "completion": ("completion", "Print the shell's completion script."),
+        "dev-server": ("development", "Run a development server that speaks OpenBao's snapshot API."),
+    },
 }
+COMMANDS = {name: about for commands in TASKS.values() for name, about in commands.items()}
 
 EPILOG = """\b
 Examples:
@@ -98,6 +113,7 @@ class Commands(click.Group):
         command: click.Command = getattr(module, cmd_name.replace("-", "_") + "_command")
         add_variables(command, cmd_name)
         add_audit(command, cmd_name)
+        group_options(command)
         return command
 
     def resolve_command(
@@ -114,8 +130,10 @@ class Commands(click.Group):
             raise
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, words) for name, (_, words) in COMMANDS.items()])
+        width = max(map(len, COMMANDS))
+        for task, commands in TASKS.items():
+            with formatter.section(task):
+                formatter.write_dl([(name.ljust(width), words) for name, (_, words) in commands.items()])
 
 
 def add_variables(command: click.Command, name: str) -> None:
@@ -140,12 +158,28 @@ def variable_of(command: str, option: click.Option) -> str:
     return "_".join(("BAO_BACKUP", *command.split(), long.removeprefix("--"))).replace("-", "_").upper()
 
 
+def _print_version(context: click.Context, _: click.Parameter, wanted: bool) -> None:
+    if wanted and not context.resilient_parsing:
+        from bao_backup.cli.commit import commit
+
+        known = commit()
+        click.echo(f"{NAME}, version {__version__}" + (f" (commit {known})" if known else ""))
+        context.exit()
+
+
 @click.command(
     cls=Commands,
     epilog=EPILOG,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
 )
-@click.version_option(__version__, prog_name=NAME)
+@click.option(
+    "--version",
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    callback=_print_version,
+    help="Show the version and its commit, and exit.",
+)
 def program() -> None:
     """Back up OpenBao and HashiCorp Vault, and prove every backup."""
 
@@ -155,22 +189,26 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
     """
-    verbose = not {"--verbose", "-v"}.isdisjoint(arguments) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
+    own = arguments[: arguments.index("--")] if "--" in arguments else arguments
+    verbose = not {"--verbose", "-v"}.isdisjoint(own) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
     try:
         return _dispatch(arguments, Invocation(verbose, restore_retry))
     except NoArgsIsHelpError as error:
         error.show()
         return 1
-    except click.ClickException as error:
-        return print_error(_wrong_usage(error))
-    except BaoBackupError as error:
-        return print_error(error, verbose=verbose)
     except BrokenPipeError:
         # The reader of our output has closed the pipe.
         discard_output()
         return 0
     except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
-        return print_error(_unhandled(error), verbose=verbose)
+        return print_error(as_our_error(error), verbose=verbose)
+
+
+def as_our_error(error: Exception) -> BaoBackupError:
+    """Any failure of a command, with a reason and a hint."""
+    if isinstance(error, click.ClickException):
+        return _wrong_usage(error)
+    return error if isinstance(error, BaoBackupError) else _unhandled(error)
 
 
 def _unhandled(error: Exception) -> BaoBackupError:

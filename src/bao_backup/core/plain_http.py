@@ -13,6 +13,8 @@ EXPECTED_HTTPS = (
     "expected https: over plain HTTP everybody on the way can read the credentials and change the backups; "
     "to accept that, set allowInsecure: true beside it"
 )
+#: The same for a target. The OpenBao operator's CRD drops that field.
+EXPECTED_HTTPS_TARGET = f"{EXPECTED_HTTPS}, or on Kubernetes name the host in the chart's allowed.plainHttp"
 
 
 def is_exposed(url: str) -> bool:

@@ -40,14 +40,14 @@ result_option = click.option(
 )
 
 
-def write_out(text: str) -> None:
-    """Print text on standard output. A closed standard output is ignored.
+def write_out(text: str | bytes) -> None:
+    """Print a line on standard output, or bytes as they are. A closed standard output is ignored.
 
     Raises BrokenPipeError if the reader has closed the pipe, InternalError if writing fails.
     """
     plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     try:
-        click.echo(text, color=False if plain else None)
+        click.echo(text, nl=isinstance(text, str), color=False if plain else None)
     except BrokenPipeError:
         raise
     except OSError as error:
@@ -85,11 +85,12 @@ def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool
 
 
 def _requirement(extras: str) -> str:
-    """What pip needs to install these extras from where this program came: an index, a folder or a wheel.
+    """What pip needs to install these extras from this program's origin: an index, git, a folder or a wheel.
 
     Source: PyPA specifications, "Recording the Direct URL Origin of installed distributions".
     """
     import json
+    import shlex
     from importlib.metadata import PackageNotFoundError, distribution
     from urllib.parse import unquote, urlsplit
 
@@ -101,16 +102,29 @@ def _requirement(extras: str) -> str:
     url = str(origin.get("url", ""))
     if not url:
         return f"'{name}[{extras}]'"  # from an index, which has the extras, too
-    if not url.startswith("file:"):
-        return f"'{name}[{extras}] @ {url}'"
+    if vcs := origin.get("vcs_info"):
+        url = url.replace("file:///", "file://localhost/", 1)  # older pip demands a host
+        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # the same commit: this must be no upgrade
+    if origin.get("subdirectory"):
+        url += f"#subdirectory={origin['subdirectory']}"
+    if not url.startswith("file:") or "#" in url:
+        return shlex.quote(f"{name}[{extras}] @ {url}")
     path = unquote(urlsplit(url).path)
-    return f"'{path if os.path.exists(path) else 'PATH-OF-THE-WHEEL'}[{extras}]'"
+    return shlex.quote(f"{path if os.path.exists(path) else 'PATH-OF-THE-WHEEL'}[{extras}]")
 
 
 def print_json(value: Any) -> None:
     """Print one JSON document, indented, on standard output."""
     body = msgspec.json.format(msgspec.json.encode(value), indent=2)
     write_out(body.decode())
+
+
+def print_result(output: str, text: str, fields: Any) -> None:
+    """Print a short result as `--output` asks: the text for people, or the fields as JSON."""
+    if output == "json":
+        print_json(fields)
+    else:
+        write_out(text)
 
 
 def print_table(

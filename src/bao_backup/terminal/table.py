@@ -19,10 +19,12 @@ _GOOD, _ATTENTION, _BAD, _NEUTRAL = "green", "yellow", "red", "cyan"
 #: The colours of states. A state has the same colour in every table.
 COLOURS = {
     **dict.fromkeys(("proven", "pinned", "Proven", "Copied", "Passed", "Ready", "Completed", "keep"), _GOOD),
-    **dict.fromkeys(("yes", "there", "added"), _GOOD),
+    **dict.fromkeys(("yes", "there", "added", "appeared", "undeleted"), _GOOD),
     **dict.fromkeys(("unproven", "never proven", "misdated", "unsigned", "changed", "deleted"), _ATTENTION),
-    **dict.fromkeys(("NotPermitted", "Blocked", "Suspended", "Removed", "drop"), _ATTENTION),
+    **dict.fromkeys(("NotPermitted", "Blocked", "Suspended", "Removed", "drop", "Warning"), _ATTENTION),
     **dict.fromkeys(("Failed", "Failing", "Unknown", "lost", "no", "removed", "destroyed"), _BAD),
+    "not opened": _ATTENTION,
+    "vanished": _BAD,
     **dict.fromkeys(("Pending", "Validating", "Running", "Adopted", "Skipped"), _NEUTRAL),
 }
 #: A backup's key or name, and its short id. Commands accept the id in place of the key.

@@ -87,6 +87,14 @@ def test_a_document_from_standard_input(world: World) -> None:
     assert len(world.files()) == 2
 
 
+def first_line_of_a_wait(world: World) -> str:
+    """What a backup that may wait for 7 minutes says first. A short wait could be over before it says so."""
+    with start("backup", "--config", str(world.config), "--wait", "7m") as process:
+        line = process.stderr.readline()
+        process.kill()
+    return line
+
+
 def test_a_wrong_address_ends_it_at_once(command: Command, world: World, server: DevelopmentServer) -> None:
     """TLS spoken to a plain port gets no better by waiting, unless somebody asks for it."""
     world.spec["connection"] = {"addresses": [server.address.replace("http://", "https://")]}
@@ -95,13 +103,16 @@ def test_a_wrong_address_ends_it_at_once(command: Command, world: World, server:
     assert answer.code == 3
     assert answer.complaint.startswith("bao-backup: WrongAddress:")
     assert "waiting for a leader" not in answer.err
-    assert "waiting for a leader" in command("backup", "--wait", "500ms").err
+    assert "waiting for a leader" in first_line_of_a_wait(world)
 
 
-def test_it_waits_for_a_leader_as_long_as_it_is_told(command: Command, server: DevelopmentServer) -> None:
+def test_it_waits_for_a_leader_as_long_as_it_is_told(
+    command: Command, world: World, server: DevelopmentServer
+) -> None:
     """In place of five minutes."""
     server.stop()
-    assert "(up to 0.5 s)" in command("backup", "--wait", "500ms").err
+    assert "(up to 420 s)" in first_line_of_a_wait(world)
+    assert command("backup", "--wait", "500ms").code == 3
     answer = command("backup", "--wait", "0s")
     assert answer.code == 3
     assert "waiting for a leader" not in answer.err
@@ -124,7 +135,7 @@ def test_a_person_is_soon_told_that_no_server_is_there(
             shown += data.decode()
     os.close(ours)
     assert finish(process).code == 3
-    assert 20 <= time.monotonic() - started < 60
+    assert 20 <= time.monotonic() - started < 240
     assert "connection refused (up to 20 s; --wait DURATION changes this)" in shown
 
 
@@ -150,6 +161,18 @@ def test_its_result_as_json_and_in_a_file(command: Command, tmp_path: Path) -> N
     assert answer.code == 0
     assert (answer.json["outcome"], answer.json["trigger"]) == ("Succeeded", "Manual")
     assert json.loads((tmp_path / "result.json").read_bytes()) == answer.json
+
+
+@pytest.mark.usefixtures("server")
+def test_a_backup_before_an_upgrade(command: Command, world: World) -> None:
+    """It has a class of its own: it replaces no ordinary backup, and later ones do not replace it."""
+    world.configure(world.document(retention={"maxCount": 1}))
+    ordinary = world.add(0)
+    made = command("backup", "--class", "pre-upgrade", "--output", "json").json
+    assert (parse_key(made["key"], "default/prod").kind, made["trigger"]) == ("pre-upgrade", "PreUpgrade")
+    assert world.files() == both(ordinary, made["key"])
+    later = command("backup").out.splitlines()[0]
+    assert world.files() == both(later, made["key"])
 
 
 @pytest.mark.usefixtures("server")

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import plain_environment
-from tests.harness.installed import installed
+from tests.harness import build
 
 SHELLS = ("bash", "zsh", "fish")
 
@@ -27,21 +27,21 @@ def test_the_script_is_printed(command: Command, shell: str) -> None:
 @pytest.mark.parametrize(
     "shell", ["bash", *(pytest.param(name, marks=pytest.mark.servers) for name in ("zsh", "fish"))]
 )
-def test_the_shell_takes_the_script(command: Command, shell: str, pytestconfig: pytest.Config) -> None:
+def test_the_shell_takes_the_script(command: Command, shell: str) -> None:
     """Each shell accepts its script."""
-    binary = shell if shell == "bash" else installed(pytestconfig, "programs") / "bin" / shell
+    binary = shell if shell == "bash" else build.binary(shell)
     script = command("completion", shell, config=None).out
     done = subprocess.run([binary, "-n"], input=script, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
 
 
 @pytest.mark.servers
-def test_fish_completes(command: Command, tmp_path: Path, pytestconfig: pytest.Config) -> None:
+def test_fish_completes(command: Command, tmp_path: Path) -> None:
     """The script works in a real shell: it offers a command, with its help."""
     script = tmp_path / "completion.fish"
     script.write_text(command("completion", "fish", config=None).out, encoding="utf-8")
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    fish = installed(pytestconfig, "programs") / "bin/fish"
+    fish = build.binary("fish")
     done = subprocess.run(
         [fish, "--no-config", "-c", f"source {script}; complete -C 'bao-backup dow'"],
         env=plain_environment(PATH=path, HOME=str(tmp_path)),

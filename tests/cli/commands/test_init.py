@@ -6,6 +6,7 @@ import os
 import pty
 import re
 import signal
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +17,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment, start
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.page import Terminal
+from tests.harness.receivers import SECRET, Hook
 from tests.harness.storage.gcs_identities import GoogleMetadata
 from tests.harness.storage.s3 import listing
 
@@ -27,7 +29,13 @@ FILE = "first.yaml"
 TOKEN = Path("secrets", "openbao-token", "token")
 #: What the stand-ins for stores hold: two objects below team-a.
 OBJECTS = ("other/1", "team-a/1", "team-a/2")
-LAST_ANSWERS = [("Schedule", "@daily"), ("many days", "3"), ("many weeks", "0"), ("many months", "")]
+LAST_ANSWERS = [
+    ("Schedule", "@daily"),
+    ("many days", "3"),
+    ("many weeks", "0"),
+    ("many months", ""),
+    ("Who is told", ""),
+]
 
 
 @pytest.fixture
@@ -160,7 +168,7 @@ def test_the_copied_token_is_announced(command: Command, world: World, shell: De
     target = f"file://{world.target}"
     file = Path("new", FILE)
     answer = command("init", "--file", str(file), "--target", target, "--non-interactive", config=None)
-    assert f"the token is now in new/{TOKEN}: replace it by a login with least rights" in answer.err
+    assert f"the token is now in new/{TOKEN}: replace it by a least-privilege login" in answer.err
     assert (world.folder / "new" / TOKEN).read_text() == f"{shell.cluster.root_token}\n"
     for folder in ("secrets", "secrets/openbao-token"):
         assert (world.folder / "new" / folder).stat().st_mode & 0o777 == 0o700
@@ -206,7 +214,7 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
     ours, theirs = pty.openpty()
     environment = plain_environment(BAO_TOKEN=server.cluster.root_token, TERM="dumb")
     streams = {"stdin": theirs, "stdout": theirs, "stderr": theirs}
-    process = start("init", "--file", FILE, environment=environment, **streams)
+    process = start("init", "--file", FILE, "--notify=", environment=environment, **streams)
     os.close(theirs)
     folder = f"file://{world.target}"
     for line in (
@@ -244,12 +252,46 @@ def test_an_unknown_token_is_refused(command: Command, world: World, monkeypatch
 
 
 @pytest.mark.usefixtures("shell")
+def test_a_backup_after_an_accident_leaves_the_one_before_it(command, world):
+    """Both are of one day, of which keepDaily keeps only the newest."""
+    command("init", "--file", FILE, "--target", f"file://{world.target}", config=None)
+    for _ in range(2):
+        assert command("backup", config=Path(FILE)).code == 0
+    assert len([*world.target.glob("default/openbao/*.snap")]) == 2
+
+
+@pytest.mark.usefixtures("shell")
+def test_git_ignores_the_secrets(command, world):
+    """People keep their documents in a repository."""
+    command("init", "--file", f"new/{FILE}", "--target", f"file://{world.target}", config=None)
+    subprocess.run(["git", "init", "--quiet"], cwd=world.folder, check=True)
+    added = subprocess.check_output(["git", "add", "--dry-run", "."], cwd=world.folder, text=True)
+    assert f"'new/{FILE}'" in added
+    assert (world.folder / "new" / TOKEN).exists()
+    assert "new/secrets" not in added
+
+
+@pytest.mark.usefixtures("shell")
 def test_no_retention_at_all(command: Command, world: World) -> None:
     """With 0 for each period, the document has no policy."""
     keep = [f"--keep-{rule}=0" for rule in ("daily", "weekly", "monthly")]
     answer = command("init", "--file", FILE, "--target", f"file://{world.target}", *keep, config=None)
     assert "runs keep all backups" in answer.err
     assert "retention" not in yaml.safe_load((world.folder / FILE).read_text())["spec"]["backup"]
+
+
+@pytest.mark.usefixtures("shell")
+def test_the_receiver_is_tried_and_kept_as_a_secret(command, world):
+    """`check` and `notify test` find it there; without it, `check` warns."""
+    with Hook() as hook:
+        target = f"file://{world.target}"
+        made = command("init", "--file", FILE, "--target", target, "--notify", hook.address, config=None)
+        assert command("notify", "test", config=Path(FILE)).code == 0
+    assert len(hook.accepted) == 2
+    assert SECRET not in made.err + (world.folder / FILE).read_text()
+    assert "nobody is told" not in command("check", config=Path(FILE)).err
+    (world.folder / "secrets" / "bao-backup-notify" / "default").unlink()
+    assert "warning: nobody is told" in command("check", config=Path(FILE)).err
 
 
 def test_a_person_chooses_login_and_retention(
@@ -276,7 +318,7 @@ def test_a_person_chooses_login_and_retention(
     assert "[s.PASTED]" not in pasted.printed
     assert os.listdir(world.folder / "new" / "secrets") == ["openbao-approle"]
     backup = yaml.safe_load((world.folder / "new" / FILE).read_text())["spec"]["backup"]
-    assert backup["retention"] == {"keepDaily": 3, "keepMonthly": 12}
+    assert backup["retention"] == {"keepDaily": 3, "keepMonthly": 12, "minKeep": 5}
     assert command("backup", config=Path("new", FILE)).code == 0
 
 

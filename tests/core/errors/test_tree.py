@@ -18,7 +18,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
 from bao_backup.core.errors.configuration import DocumentError, Problem
 
 ROOT = Path(__file__).parents[3]
-PAGE = (ROOT / "docs" / "errors.md").read_text()
+PAGE = (ROOT / "docs/reference/errors.md").read_text()
 #: All modules of the package: each has a branch of the tree.
 MODULES = {module.name for module in pkgutil.iter_modules(errors.__path__, f"{errors.__name__}.")}
 for _module in sorted(MODULES):

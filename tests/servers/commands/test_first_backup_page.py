@@ -1,4 +1,4 @@
-"""docs/first-backup.md, pasted block by block as by a new user."""
+"""docs/start/first-backup.md, pasted block by block as by a new user."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.project.tree import ROOT
 
 pytestmark = pytest.mark.servers
 
-PAGE = (ROOT / "docs" / "first-backup.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/start/first-backup.md").read_text(encoding="utf-8")
 #: It is installed already: the tests run it from its sources.
 INSTALL = "1. Install bao-backup"
 ASKED = "to go on (anything else ends it):"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
@@ -101,7 +102,7 @@ def test_the_namespace_of_a_secret(shell: Shell, cluster: RaftCluster) -> None:
 def test_root_token(shell: Shell, cluster: RaftCluster) -> None:
     """It needs no login."""
     (shell.folder / ".vault-token").unlink()
-    token = shell.run("root-token").stdout.strip()
+    token = json.loads(shell.run("root-token --output json").stdout)["token"]
     assert cluster.ask("GET", "auth/token/lookup-self", token=token)["data"]["policies"] == ["root"]
 
 

@@ -7,8 +7,11 @@ from pathlib import Path
 
 import click
 from click.core import ParameterSource
+from msgspec.structs import replace
 
+from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.invocation import Invocation
+from bao_backup.cli.selection.backups import class_option
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
@@ -18,10 +21,13 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options, server_options
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.request import kind_of_trigger
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.schedule.expiry import is_due
 from bao_backup.core.text import duration_in_words, size_in_words
 from bao_backup.executor.backup import hold_own_claim, run_backup
 from bao_backup.flows.backup.run import RetryPolicy
@@ -42,6 +48,7 @@ Examples:
   bao-backup backup --target s3://backups/team-a
   bao-backup backup --config clusters.yaml --cluster default/vault
   bao-backup backup --config clusters.yaml --output json
+  bao-backup backup --config clusters.yaml --class pre-upgrade
 With --target, the server is BAO_ADDR (or VAULT_ADDR), and the token is
 BAO_TOKEN or that of `bao login`. Without --config and --target, the
 variables of a Job configure the run.
@@ -54,21 +61,24 @@ With --output json, a failed run prints its result, too.
 @click.command("backup", epilog=EPILOG)
 @selection_options
 @server_options()
+@class_option
 @output_option
 @quiet_option
 @result_option
 @state_option(
-    "State folder of the embedded manager. While a restore holds the cluster's lock there, --config starts no"
+    "State directory of the manager. While a restore holds the cluster's lock there, --config starts no"
     " backup."
 )
 @wait_option
+@announced("backup")
 @click.pass_obj
-def backup_command(
+def backup_command(  # noqa: PLR0913 - one for each option
     invocation: Invocation,
     /,
     *,
     source: ClusterSelection,
     server: ServerOptions,
+    trigger: Trigger,
     output: str,
     quiet: bool,
     result: Path | None,
@@ -98,19 +108,33 @@ def backup_command(
     retry = retry_policy(RetryPolicy, wait) if wait is not None or by_person else None
     with reporter_for(quiet=quiet) as reporter:
         done, error = run_backup(
-            load,
+            lambda: _of_class(load(), trigger),
             environment=os.environ,
             result_file=result,
             reporter=reporter,
             last=True,
             retry=retry,
         )
+    announce(done)
     if error is not None:
         print_error(error, verbose=invocation.verbose)
     for warning in done.warnings:
         print_message(f"warning: {warning}")
+    for expiry in done.expiries:
+        if is_due(expiry, None, done.finished):
+            print_message(f"warning: {expiry.describe(done.finished)}: {expiry.remedy}")
     _answer(done, output)
     return done.exit_code
+
+
+def _of_class(settings: RunSettings, trigger: Trigger) -> RunSettings:
+    """The settings with the class of --class. Without one, a manager's run keeps its own."""
+    if trigger is Trigger.MANUAL:
+        return settings
+    if settings.key:
+        why = "the variables of this run name its key already"
+        raise ConfigurationError("use --class", why, hint="give --config or --target, or leave --class out")
+    return replace(settings, trigger=trigger, kind=kind_of_trigger(trigger))
 
 
 def _refuse_during_restore(settings: RunSettings, state: Path, *, by_default: bool) -> None:

@@ -10,7 +10,7 @@ import click
 from bao_backup.adapters.keys.ed25519 import generate_key
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.terminal.output import print_message, write_out
+from bao_backup.terminal.output import output_option, print_message, print_result
 
 EPILOG = """\b
 Examples:
@@ -29,8 +29,9 @@ def key_command() -> None:
 
 @key_command.command("generate", epilog=EPILOG)
 @verbose_option
+@output_option
 @click.argument("name", type=click.Path(path_type=Path))
-def generate_command(*, name: Path) -> None:
+def generate_command(*, name: Path, output: str) -> None:
     """Create an Ed25519 key: the private key in NAME.key, the public key in NAME.pub.
 
     Only the owner may read the private key. Existing files are not replaced. Prints the public key.
@@ -42,7 +43,8 @@ def generate_command(*, name: Path) -> None:
     print_message(
         f"key {pair.key_id}: put this line into spec.backup.trustedKeys, or pass {public} to --trusted-key"
     )
-    write_out(pair.public.decode().splitlines()[1])
+    line = pair.public.decode().splitlines()[1]
+    print_result(output, line, {"keyId": pair.key_id, "publicKey": line})
 
 
 def _write(file: Path, content: bytes, mode: int) -> None:

@@ -7,15 +7,15 @@ import sys
 
 import click
 
+from bao_backup.adapters.keys.unseal_keys import read_shares
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server import ServerOptions, require_connection, server_options
-from bao_backup.core.barrier.key_texts import read_shares
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.terminal.confirm import is_terminal
-from bao_backup.terminal.output import quiet_option, write_out
+from bao_backup.terminal.output import output_option, print_result, quiet_option
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.wiring import stopped_by_signals
 
@@ -35,9 +35,10 @@ Keys that are not typed come from standard input, one a line.
     is_flag=True,
     help="Cancel an attempt that is still open at the server, with the keys that people gave to it.",
 )
+@output_option
 @quiet_option
 @verbose_option
-def root_token_command(*, server: ServerOptions, cancel_open: bool, quiet: bool) -> None:
+def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str, quiet: bool) -> None:
     """Make a root token from unseal keys, where no login is left.
 
     It asks for the keys one by one, shows none of them, and prints the token. With an automatic seal it wants
@@ -45,12 +46,12 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, quiet: bool)
     """
     from bao_backup.adapters.openbao import HttpBao
     from bao_backup.adapters.openbao.root_token import RootTokenMaker
-    from bao_backup.cli.selection.keys import ask_share as ask_hidden_share
+    from bao_backup.executor.keys.shares import ask_share as ask_hidden_share
 
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
     settings = ServerAccess(connection=require_connection(server, os.environ), auth=auth)
     typed = is_terminal()
-    given = [] if typed else list(read_shares(sys.stdin.read()))
+    given = [] if typed else list(read_shares(sys.stdin.buffer.read(), recovery=True))
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
 
         def ask_share(number: int, required: int) -> bytes:
@@ -71,4 +72,4 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, quiet: bool)
             raise InterruptedRunError(
                 f"make a root token at {leader.address}", error.why, hint=hint
             ) from error
-    write_out(token)
+    print_result(output, token, {"token": token})

@@ -1,4 +1,4 @@
-"""The options that select backups of a catalogue."""
+"""The options that select backups of a catalogue, and the class of a new one."""
 
 from __future__ import annotations
 
@@ -12,8 +12,19 @@ import click
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, PRE_UPGRADE_KIND
 from bao_backup.core.catalog.selection import ORDINARY, Selection, parse_class, parse_moment
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.request import REQUESTED_CLASSES, trigger_of_class
 
 CLASSES = (ORDINARY, PRE_UPGRADE_KIND, PRE_RESTORE_KIND, BREAK_GLASS_KIND)
+
+#: Adds --class to a command that makes a backup, as the argument `trigger`.
+class_option = click.option(
+    "--class",
+    "trigger",
+    type=click.Choice(REQUESTED_CLASSES),
+    default=ORDINARY,
+    callback=lambda _context, _parameter, name: trigger_of_class(name),
+    help="Class of the backup. Only retention.preUpgrade deletes those of the class pre-upgrade.",
+)
 
 
 def _classes(_context: click.Context, _parameter: click.Parameter, begun: str) -> list[str]:

@@ -16,11 +16,13 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
-from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 from bao_backup.core.run.environment import from_environment
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
     from bao_backup.adapters.documents import Document
@@ -123,9 +125,10 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
     )
     credentials = click.option(
         "--credentials",
-        type=click.Path(path_type=Path, file_okay=False),
+        type=click.Path(path_type=Path),
         envvar="BAO_BACKUP_CREDENTIALS",
-        help="Folder with one file for each credential, as in a Secret. Default: the environment.",
+        help="Env file, AWS credentials file, or folder with one file for each credential. Default: the"
+        " environment.",
     )
     trusted = click.option(
         "--trusted-key",
@@ -145,14 +148,25 @@ def _by_hand(source: ParameterSource | None) -> bool:
 @contextmanager
 def _user_login(*, allowed: bool) -> Iterator[None]:
     """Allow the cloud login of the person who runs a command. Runs of managers have no options."""
-    if not allowed or USER_LOGIN in os.environ:
+    if not allowed:
         yield
         return
-    os.environ[USER_LOGIN] = "true"
+    from bao_backup.adapters.storage.credentials.user_login import telling
+
+    quiet, given = click.get_current_context().params.get("quiet"), USER_LOGIN in os.environ
+
+    @functools.cache
+    def tell_once(login: str) -> None:
+        if not quiet:
+            print_message(one_line(f"cloud login: {login}; {USER_LOGIN}=false turns it off"))
+
+    os.environ.setdefault(USER_LOGIN, "true")
     try:
-        yield
+        with telling(tell_once):
+            yield
     finally:
-        os.environ.pop(USER_LOGIN, None)
+        if not given:
+            os.environ.pop(USER_LOGIN, None)
 
 
 def check_together(source: ClusterSelection) -> None:
@@ -230,6 +244,7 @@ def _clusters_in(config: Path) -> dict[str, list[Document]]:
     documents = [document for file in files for document in read_documents(file)]
     named: dict[str, list[Document]] = {}
     for document in documents:
+        _warn(document.warnings())
         if document.content.get("kind") == CLUSTER_KIND:
             named.setdefault(_name_of(document.content), []).append(document)
     if not named:
@@ -252,9 +267,22 @@ def _parsed(documents: list[Document]) -> Iterator[OpenBaoCluster]:
         raise ConfigurationError(doing, why, hint="keep one")
     document = documents[0]
     try:
-        yield parse_cluster(document.content, strict=True)
+        cluster = parse_cluster(document.content, strict=True)
+        ignored = (Problem(path, "this field has no effect here") for path in cluster.ignored)
+        _warn(document.with_places((*cluster.warnings, *ignored)))
+        yield cluster
     except DocumentError as error:
         raise DocumentError(error.doing, document.with_places(error.problems)) from None
+
+
+def _warn(warnings: list[Problem]) -> None:
+    """Print each warning once, although a command may read its documents twice."""
+    context = click.get_current_context(silent=True)
+    shown = context.meta.setdefault("bao_backup.warnings", set()) if context else set()
+    for warning in warnings:
+        if warning not in shown:
+            shown.add(warning)
+            print_message(one_line(f"warning: {warning.path}: {warning.expected}"))
 
 
 def _choose(cluster: str | None, names: list[str], config: Path) -> str:

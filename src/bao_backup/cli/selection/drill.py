@@ -10,8 +10,10 @@ from typing import Any
 
 import click
 
-from bao_backup.cli.selection.keys import KeySource, keys_options
-from bao_backup.cli.selection.target import SelectedBackups
+from bao_backup.adapters.system import read_secret_file
+from bao_backup.cli.selection.keys import keys_options
+from bao_backup.cli.selection.snapshot import NamedSnapshot
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.upkeep import (
     KMS_ENDPOINT,
     KMS_KEY,
@@ -23,35 +25,41 @@ from bao_backup.core.documents.upkeep import (
     Canary,
 )
 from bao_backup.core.drill.canary import parse_canary
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.executor.keys.source import KeySource
+from bao_backup.executor.tasks.drill import DrillOrder
+from bao_backup.terminal.reporter import ScopedReporter
+
+server_binary_option = click.option(
+    "--server-binary",
+    type=click.Path(path_type=Path, dir_okay=False, exists=True),
+    metavar="FILE",
+    help="The server program. Default: the backup's product, bao or vault, on the PATH.",
+)
 
 
 @dataclass(frozen=True)
-class DrillOrder:
-    """What a drill is done with."""
+class DrillOptions:
+    """What the options say of a drill."""
 
-    #: None: `bao` or `vault` on the PATH.
     server_binary: Path | None = None
-    #: None: the server stays sealed.
     keys: KeySource | None = None
     canaries: tuple[Canary, ...] = ()
 
-    def with_document(self, selected: SelectedBackups | None) -> DrillOrder:
-        """Take what no option says from the document's `restoreTest`.
-
-        Raises ConfigurationError for canaries without keys.
-        """
-        order, settings = self, selected.settings if selected else None
+    def order(self, found: NamedSnapshot, reporter: ScopedReporter) -> DrillOrder:
+        """The order to drill this snapshot. The document's `restoreTest` has what no option says."""
+        binary, keys, canaries = binary_of(found, self.server_binary), self.keys, self.canaries
+        settings = found.selected.settings if found.selected else None
         if settings is not None and settings.drills is not None:
-            server = settings.drills.server
-            binary = Path(server.binary) if server and server.binary else None
-            keys = self.keys or keys_of_secret(settings.unseal_folder)
-            canaries = self.canaries or (settings.drills.canaries if keys else ())
-            order = DrillOrder(self.server_binary or binary, keys, canaries)
-        if order.canaries and order.keys is None:
-            hint = "give --unseal-keys, or the option of the backup's seal"
-            raise ConfigurationError("read the canaries", "without keys the server stays sealed", hint=hint)
-        return order
+            keys = keys or keys_of_secret(settings.unseal_folder)
+            canaries = canaries or settings.drills.canaries
+        return DrillOrder(found.source, found.selected, binary, keys, canaries, reporter)
+
+
+def binary_of(found: NamedSnapshot, named: Path | None) -> Path | None:
+    """The server program that the option names, or else the document's `restoreTest`."""
+    settings = found.selected.settings if found.selected else None
+    server = settings.drills.server if settings and settings.drills else None
+    return named or (Path(server.binary) if server and server.binary else None)
 
 
 def keys_of_secret(folder: str) -> KeySource | None:
@@ -65,33 +73,28 @@ def keys_of_secret(folder: str) -> KeySource | None:
 
     def text(name: str) -> str | None:
         found = file(name)
-        return found.read_text("utf-8").strip() if found else None
+        return decode_text(read_secret_file(found, name), "replace").strip() if found else None
 
     if static_key := file(STATIC_KEY):
-        return KeySource(static_key=static_key)
+        return KeySource(static_key=(static_key,))
     if url := text(TRANSIT_URL):
-        return KeySource(transit=url, transit_token=file(TRANSIT_TOKEN), transit_ca=file(TRANSIT_CA))
+        return KeySource(transit=(url,), transit_token=file(TRANSIT_TOKEN), transit_ca=file(TRANSIT_CA))
     if key := text(KMS_KEY):
-        return KeySource(kms=key, kms_endpoint=text(KMS_ENDPOINT))
-    return KeySource(unseal_keys=str(Path(folder) / UNSEAL_KEYS))
+        return KeySource(kms=(key,), kms_endpoint=text(KMS_ENDPOINT))
+    has_single_keys = file(UNSEAL_KEYS) is None and any(Path(folder).glob("[!.]*"))
+    return KeySource(unseal_keys=(folder if has_single_keys else str(Path(folder) / UNSEAL_KEYS),))
 
 
 def drill_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add --server-binary, --canary and the options of keys, as the one argument `order`."""
+    """Add --server-binary, --canary and the options of keys, as the one argument `options`."""
 
     @functools.wraps(command)
-    def with_order(
-        *, keys: KeySource | None, server_binary: Path | None, canaries: tuple[str, ...], **options: Any
+    def with_options(
+        *, keys: KeySource | None, server_binary: Path | None, canaries: tuple[str, ...], **others: Any
     ) -> Any:
-        order = DrillOrder(server_binary, keys, tuple(parse_canary(text) for text in canaries))
-        return command(order=order, **options)
+        options = DrillOptions(server_binary, keys, tuple(parse_canary(text) for text in canaries))
+        return command(options=options, **others)
 
-    binary = click.option(
-        "--server-binary",
-        type=click.Path(path_type=Path, dir_okay=False, exists=True),
-        metavar="FILE",
-        help="The server program. Default: bao or vault on the PATH.",
-    )
     canary = click.option(
         "--canary",
         "canaries",
@@ -99,4 +102,4 @@ def drill_options(command: Callable[..., Any]) -> Callable[..., Any]:
         metavar="PATH[=SHA256]",
         help="A secret that the server must return. SHA256 is the digest of its fields. Repeatable.",
     )
-    return keys_options(binary(canary(with_order)), required=False)
+    return keys_options(server_binary_option(canary(with_options)), required=False)

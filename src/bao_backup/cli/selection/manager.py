@@ -23,7 +23,7 @@ _LIBRARIES = {"aiohttp", "kopf", "kubernetes_asyncio"}
 
 
 def state_option(
-    use: str = "Folder of the manager's memory and of its runs.",
+    use: str = "The state directory of the manager and its runs.",
 ) -> Callable[[_Command], _Command]:
     """Add --state. `use` is what the help says about the folder."""
     return click.option(
@@ -31,8 +31,17 @@ def state_option(
         type=click.Path(path_type=Path, file_okay=False),
         envvar="BAO_BACKUP_STATE",
         default=default_state,
-        help=f"{use} Default: /var/lib/bao-backup, or below ~/.local/state.",
+        help=f"{use} Default: /var/lib/bao-backup for root, else ~/.local/state/bao-backup.",
     )
+
+
+def page_option(command: _Command) -> _Command:
+    """Add --page and --no-page. Without either, the command gets None."""
+    return click.option(
+        "--page/--no-page",
+        default=None,
+        help="Serve the status page, which has no login. Default: only if --listen is on loopback.",
+    )(command)
 
 
 class ManagerSelection(NamedTuple):

@@ -55,6 +55,7 @@ class RestoreChoice:
     token_helper: str = ""
     force: bool = False
     accept_other_keys: bool = False
+    follow_leader: bool = False
     safety: bool = True
     #: A Go duration, such as "12h". Empty: the default.
     deadline: str = ""
@@ -171,6 +172,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         source=None if choice.file is not None else place,
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
+        follow_leader=choice.follow_leader,
         safety=own if choice.safety else None,
         signing_key=signing_file_of(run) if choice.safety else "",
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
@@ -233,6 +235,7 @@ def _without_document(source: ClusterSelection, choice: RestoreChoice) -> Restor
         source=None if choice.file is not None else place,
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
+        follow_leader=choice.follow_leader,
         safety=place if choice.safety else None,
         trusted_keys=read_trusted_keys(source.trusted_keys),
         deadline_seconds=deadline_of(choice).total_seconds(),
@@ -255,6 +258,7 @@ def _bao(choice: RestoreChoice) -> ServerAccess:
         token_variable=choice.token_variable,
         token_helper=choice.token_helper,
         login_source=choice.token_variable or choice.token_helper or _TOKEN_FILE,
+        from_shell=True,
     )
 
 
@@ -274,7 +278,7 @@ def _place_without_document(
         target = open_target(source.of_target())
         namespace, name = _split(named or _cluster_of(choice.key))
         return _place(target, namespace, name), namespace, name
-    there = select_backups(source.of_target())
+    there = select_backups(source.of_target(), key=choice.key)
     return _place(there.target, there.namespace, there.name), there.namespace, there.name
 
 

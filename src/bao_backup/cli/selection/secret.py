@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
+
 import click
 from click.core import ParameterSource
 
 from bao_backup.cli.selection.snapshot import OpenSnapshot
+from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.flows.barrier.secrets import find_mount, read_mounts
+from bao_backup.flows.barrier.damage import raise_if_damaged
+from bao_backup.flows.barrier.engines import check_named, locate
 from bao_backup.terminal.output import print_message
 
 
@@ -38,11 +41,28 @@ namespace_option = click.option(
 def find_engine(opened: OpenSnapshot, namespace: str, path: str, *, raw: bool = False) -> tuple[Mount, str]:
     """Find the engine of a path, and the secret's name in it.
 
-    Raises SecretNotInBackupError. Raises ConfigurationError for engines other than KV, unless `raw`.
+    Raises SecretNotInBackupError, and ConfigurationError for what is neither KV nor policies, unless `raw`.
     """
-    mounts = read_mounts(opened.source, opened.unsealed.keyrings, everywhere=bool(namespace))
-    mount, name = find_mount(mounts, namespace, path)
-    if not raw and not mount.is_kv:
-        why = f"the engine at {mount.path} is {mount.type}, and only KV engines have named secrets"
-        raise ConfigurationError("read secrets", why, hint="--raw shows its storage entries")
+    mount, name = locate(opened.source, opened.unsealed.keyrings, namespace, path, warner(opened))
+    if not raw:
+        check_named(mount)
     return mount, name
+
+
+def warner(opened: OpenSnapshot) -> Callable[[str], None]:
+    """Prints a message beside the progress line, even with --quiet."""
+
+    def warn(message: str) -> None:
+        with opened.reporter.aside():
+            print_message(message)
+
+    return warn
+
+
+def report_gaps(found: Sequence[tuple[OpenSnapshot, Gaps]]) -> None:
+    """Warn of what was left out of each backup. Raises the errors of `confirm_damage` for damaged records."""
+    for opened, gaps in found:
+        for warning in gaps.warnings:
+            warner(opened)(f"warning: {opened.source.name}: {warning}")
+    for opened, gaps in found:
+        raise_if_damaged(opened.source, gaps)

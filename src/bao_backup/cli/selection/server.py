@@ -19,7 +19,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.server.connection import parse_address
+from bao_backup.core.server.connection import BROWSING, parse_address
 
 #: The file in which `bao login` and `vault login` store their token.
 TOKEN_FILE = ".vault-token"  # noqa: S105 - the name of a file
@@ -102,9 +102,12 @@ def server_options(address: str = "--address", *, login: bool = True) -> Callabl
 def select_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
     """The servers and their certificates, with absolute paths. It has no addresses if none is named.
 
-    Raises ConfigurationError for a client certificate without its key.
+    Raises ConfigurationError for a client certificate without its key, and for the server of `browse`.
     """
     variables = _Variables(environment)
+    if not options.addresses and variables.get("ADDR") == environment.get(BROWSING):
+        why = "in this shell, BAO_ADDR is the throwaway server of bao-backup browse"
+        raise ConfigurationError("find the server", why, hint="leave the shell with exit, and run this again")
     certificate, key = client_certificate(environment)
     return ConnectionSpec(
         addresses=options.addresses or tuple(filter(None, [variables.get("ADDR")])),
@@ -138,7 +141,7 @@ def select_login(
 
     def access(source: str, file: Path | str = "") -> ServerAccess:
         auth = Auth(method=AuthMethod.TOKEN, file=_absolute(file))
-        return ServerAccess(connection=connection, auth=auth, login_source=source)
+        return ServerAccess(connection=connection, auth=auth, login_source=source, from_shell=True)
 
     if options.token_file is not None:
         return access("--token-file", options.token_file)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import os
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -17,21 +17,18 @@ from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.target import SelectedBackups, select_backups
 from bao_backup.core.catalog.attestation import AttestationKind, Predicate
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import ObjectExistsError, StorageError
+from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.barrier.entries import SnapshotSource
+from bao_backup.executor.statements import attest_beside
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.catalog.attestations import attest
 from bao_backup.flows.catalog.read import Readable
+from bao_backup.flows.catalog.reading import unless_damaged
+from bao_backup.flows.catalog.source import SnapshotSource, open_source
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import print_message, quiet_option
 from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.wiring import stopped_by_signals
-
-UNSIGNED = (
-    "the result is not signed, so it does not count beside trustedKeys: "
-    "run the command where the signing key is"
-)
 
 
 @dataclass(frozen=True)
@@ -48,6 +45,11 @@ class NamedSnapshot:
         """The path, or the store's location with the key, for messages."""
         return f"{self.store.location}/{self.stored.key}" if self.store.location else self.stored.key
 
+    def source(self, context: RunContext) -> SnapshotSource:
+        """The snapshot with its receipt, ready to be read."""
+        recorder = None if self.selected is None else self.selected.recorder
+        return open_source(self.store, self.stored, context, recorder)
+
 
 @dataclass(frozen=True)
 class OpenSnapshot:
@@ -56,6 +58,7 @@ class OpenSnapshot:
     named: NamedSnapshot
     source: SnapshotSource
     unsealed: Unsealed
+    reporter: ScopedReporter
 
 
 @dataclass(frozen=True)
@@ -78,12 +81,14 @@ class Opening:
         with stopped_by_signals() as stop, reporter_for(quiet=self.quiet) as reporter:
             context = RunContext(SystemClock(), stop, reporter)
             found = find_snapshots(names, self.backups)
-            opened: list[OpenSnapshot] = []
-            for named in found:
-                source = SnapshotSource(named.store, named.stored, context)
-                known = opened[-1].unsealed.seal_key if opened else None
-                opened.append(OpenSnapshot(named, source, self.keys.unseal(source, stop, reporter, known)))
-            yield tuple(opened)
+            sources = [named.source(context) for named in found]
+            unsealed = self.keys.unseal_all(sources, stop, reporter)
+            with ExitStack() as stack:
+                for source in sources:
+                    stack.enter_context(unless_damaged(source, SecretNotInBackupError, SealUnsupportedError))
+                yield tuple(
+                    OpenSnapshot(*each, reporter) for each in zip(found, sources, unsealed, strict=True)
+                )
 
 
 def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -113,8 +118,9 @@ def find_snapshots(names: Sequence[str], source: ClusterSelection) -> list[Named
             why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
             hint = "give an existing file, or a key with the --config or --target of its cluster"
             raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
-        selected = selected or select_backups(source)
-        found.append(NamedSnapshot(selected.store, selected.store.head(selected.find(what).key), selected))
+        selected = selected or select_backups(source, key=what)
+        key = selected.find_readable(what).key
+        found.append(NamedSnapshot(selected.store, selected.store.head(key), selected))
     return found
 
 
@@ -122,15 +128,6 @@ def write_statement(
     snapshot: NamedSnapshot, kind: AttestationKind, sha256: str, predicate: Predicate
 ) -> None:
     """Write what a command found out beside the backup. Without the right to write, only print a warning."""
-    selected = snapshot.selected
-    if selected is None:
-        return
-    signing_key = selected.signing_key
-    try:
-        attest(selected.store, kind, snapshot.stored.key, sha256, predicate, signing_key)
-    except ObjectExistsError:
-        return  # the result of the same second exists
-    except StorageError as error:
-        print_message(f"warning: cannot write the result beside the backup: {error.message}")
-    if selected.trusted and signing_key is None:
-        print_message(f"warning: {UNSIGNED}")
+    if snapshot.selected is not None:
+        for warning in attest_beside(snapshot.selected, snapshot.stored.key, kind, sha256, predicate):
+            print_message(f"warning: {warning}")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
-from pathlib import Path
+from dataclasses import replace
+from itertools import islice
 
 import msgspec
 
@@ -17,116 +17,61 @@ from bao_backup.cli.selection.cluster import (
     load_settings,
     load_settings_of_all,
 )
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
-from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import ClusterBackups, catalogue, catalogue_of_all
-from bao_backup.core.catalog.names import Task, cluster_prefix
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.cli.selection.without_document import cluster_of_target
+from bao_backup.core.catalog.listing import ClusterBackups
+from bao_backup.core.catalog.names import Task
+from bao_backup.core.catalog.others import other_snapshots
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
-from bao_backup.flows.catalog.find import find_backup
-from bao_backup.ports import Store
+from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.flows.catalog.find import OLDEST, RANDOM, find_other
 from bao_backup.terminal.output import print_message
-from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
+
+__all__ = [
+    "GIVE",
+    "OpenTarget",
+    "SelectedBackups",
+    "describe_others",
+    "elsewhere",
+    "open_target",
+    "select_backups",
+    "select_every_cluster",
+    "signing_file_of",
+]
 
 GIVE = "give --config FILE with the cluster's document, or --target URL of the bucket, as s3://BUCKET/PREFIX"
 #: How many cluster names an error lists.
 NAMED = 20
+#: How many objects are searched for snapshots of other tools. A shared bucket may hold millions.
+_SEARCHED = 5000
 
 
-@dataclass(frozen=True)
-class OpenTarget:
-    """An open store, with its settings."""
-
-    store: Store
-    #: The settings of the store.
-    target: Target
-    credentials: CredentialFiles
-
-    @property
-    def path_prefix(self) -> str:
-        """The folders before the namespace in each key, without surrounding slashes."""
-        return self.target.path_prefix.strip("/")
-
-    @property
-    def location(self) -> str:
-        """The location for messages, such as "s3://bucket/prefix"."""
-        return f"{self.store.location}/{self.path_prefix}".rstrip("/")
-
-    def clusters(self) -> tuple[ClusterBackups, ...]:
-        """Every cluster's backups, from one LIST. Clusters below a longer path prefix come last."""
-        return catalogue_of_all(self.store.list(self.path_prefix), self.path_prefix)
-
-
-@dataclass(frozen=True)
-class SelectedBackups:
-    """One cluster's backups in an open target."""
-
-    target: OpenTarget
-    namespace: str
-    name: str
-    #: The document's policy. None without a document or a policy.
-    retention: RetentionPolicy | None = None
-    #: The keys that may sign backups. Empty: receipts need no signature.
-    trusted: tuple[PublicKey, ...] = ()
-    #: The file of the key that signs. Empty where signing is not configured, or its key is not here.
-    signing_file: str = ""
-    #: The settings of a run for this cluster. None without a document.
-    settings: RunSettings | None = None
-    #: The backups, if they were listed already to find the cluster.
-    listed: tuple[StoredBackup, ...] | None = None
-
-    @property
-    def store(self) -> Store:
-        """The open store."""
-        return self.target.store
-
-    @property
-    def prefix(self) -> str:
-        """The folder of the backups in the store."""
-        return cluster_prefix(self.target.path_prefix, self.namespace, self.name)
-
-    @property
-    def signing_key(self) -> SigningKey | None:
-        """The key that signs statements about the backups. Raises ConfigurationError for a wrong key."""
-        if not self.signing_file:
-            return None
-        from bao_backup.adapters.keys.ed25519 import read_signing_key
-
-        return read_signing_key(Path(self.signing_file))
-
-    def backups(self) -> tuple[StoredBackup, ...]:
-        """The cluster's backups, newest first, from one LIST."""
-        if self.listed is not None:
-            return self.listed
-        return catalogue(self.store.list(self.prefix), self.prefix)
-
-    def find(self, key: str) -> StoredBackup:
-        """The backup that `key` names, or "latest". Raises as `flows.catalog.find.find_backup`."""
-        return find_backup(self.store, self.prefix, self.backups(), key, self.trusted, LogReporter())
-
-
-def select_backups(source: ClusterSelection, task: Task | None = None) -> SelectedBackups:
+def select_backups(
+    source: ClusterSelection, task: Task | None = None, *, key: str = "", tiers: bool = False
+) -> SelectedBackups:
     """Select one cluster's backups in the target, with the credentials of a task if there is one.
 
     With --target, one LIST checks that the cluster has backups. Otherwise the store gets no request yet.
+    If `key` names a snapshot of another tool, the target needs no cluster with backups.
+    With `tiers`, listings tell which backups are archived.
 
     Raises:
         ConfigurationError: the options contradict each other, or several clusters match.
         ObjectNotFoundError: the target has no backup of the cluster, or of any.
     """
     check_together(source)
+    tiers = tiers or key in {OLDEST, RANDOM}
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     if source.target is None:
         settings = load_settings(source.config, source.cluster, source.secrets, GIVE, task)
         trusted = trusted or trusted_keys_of(settings.trusted_keys)
         return SelectedBackups(
-            _opened(settings),
+            replace(_opened(settings), tiers=tiers),
             settings.namespace,
             settings.name,
             settings.retention,
@@ -134,11 +79,41 @@ def select_backups(source: ClusterSelection, task: Task | None = None) -> Select
             signing_file_of(settings),
             settings,
         )
-    return replace(_find_in_target(source), trusted=trusted)
+    target = replace(open_target(source), tiers=tiers)
+    try:
+        return replace(_find_in_target(source, target), trusted=trusted)
+    except (ObjectNotFoundError, StorageDeniedError, ConfigurationError):
+        namespace, _, name = (source.cluster or "unnamed").rpartition("/")
+        empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
+        if key and find_other(target.store, empty.prefix, key):
+            return empty
+        raise
 
 
-def _find_in_target(source: ClusterSelection) -> SelectedBackups:
-    target = open_target(source)
+def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
+    """Select the named cluster, or else all of the configuration or the target. One may have no backups.
+
+    A target without any backup gives the cluster that `backup` would write there. Listings have tiers.
+    """
+    check_together(source)
+    if source.target is None:
+        if source.config is None or source.cluster:
+            return [select_backups(source, tiers=True)]
+        every = load_settings_of_all(source.config, source.secrets)
+        return [
+            select_backups(replace(source, cluster=f"{each.namespace}/{each.name}"), tiers=True)
+            for each in every
+        ]
+    target = replace(open_target(source), tiers=True)
+    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+    found = [] if source.cluster else _here(target, _every_cluster(target))
+    return [
+        SelectedBackups(target, each.namespace, each.cluster, trusted=trusted, listed=each.backups)
+        for each in found
+    ] or [SelectedBackups(target, *cluster_of_target(source), trusted=trusted)]
+
+
+def _find_in_target(source: ClusterSelection, target: OpenTarget) -> SelectedBackups:
     if source.cluster:
         return _named(target, source.cluster)
     found = _every_cluster(target)
@@ -255,7 +230,23 @@ def _what_is_there(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple
     places = elsewhere(target, found)
     if places:
         return "it has no backups", f"backups are below {_some(places)}: give that as --target"
-    return "the target has no backups of any cluster", "check the bucket and the prefix"
+    return "the target has no backups of any cluster", describe_others(
+        target
+    ) or "check the bucket and the prefix"
+
+
+def describe_others(target: OpenTarget) -> str:
+    """What to do with snapshots of other tools. Empty if the start of the target's listing shows none."""
+    try:
+        first = next(other_snapshots(islice(target.store.list(target.path_prefix), _SEARCHED)), None)
+    except StorageDeniedError:
+        return ""  # least-privilege credentials list only the cluster's folder
+    if first is None:
+        return ""
+    return (
+        f"there are snapshots with other names, such as {first.key}: list --others shows them, "
+        "inspect, download and restore --key take their keys, and retention never touches them"
+    )
 
 
 def _some(names: Sequence[str]) -> str:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Where the file is by default, below the home directory: OpenBao's, then Vault's.
@@ -38,7 +39,7 @@ def _read_helper(file: Path) -> str:
     if not file.is_file():
         return ""
     try:
-        text = file.read_text(encoding="utf-8", errors="replace")
+        text = decode_text(file.read_bytes(), "replace")
     except OSError as error:
         raise ConfigurationError(doing, (error.strerror or "it cannot be read").lower()) from error
     found = _SETTING.search(_COMMENT.sub("", text))

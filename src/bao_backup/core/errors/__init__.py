@@ -4,9 +4,15 @@
     ├── ConfigurationError 1        InvalidConfiguration
     │   ├── DocumentError             InvalidDocument: every wrong field of it, with its path
     │   ├── AnotherManagerError       AnotherManager: the state folder is in use
+    │   ├── NotificationError         NotificationFailed: a receiver did not accept a message
+    │   ├── NotASnapshotError         NotASnapshot: of another program, or of an unknown format
+    │   │   └── SnapshotPackedError     SnapshotPacked: compressed, encrypted or encoded again
     │   ├── ExtraMissingError         ExtraMissing: a library that only some commands need
     │   ├── DrillServerMissingError   DrillServerMissing: no program here can load the backup
     │   ├── NotIsolatedError          NotIsolated: a drill's server might reach something
+    │   ├── DrillInconclusiveError    DrillInconclusive: a drill could not judge the backup
+    │   ├── MountsNotServedError      MountsNotServed: a drill's server lacks engines or logins
+    │   ├── CanaryError               CanaryDiffers: a secret is not as the drill expects it
     │   ├── KeysUnusableError         KeysUnusable: no keys, too few, or for another seal
     │   ├── SealUnsupportedError      SealUnsupported: only a server can open this seal
     │   ├── KeyServiceError           KeyServiceFailed: transit or a KMS does not decrypt
@@ -31,6 +37,7 @@
     │   ├── SnapshotStalledError      SnapshotStalled: no data within the timeout
     │   ├── SealUnavailableError      SealUnavailable: the seal's key service does not answer
     │   ├── NoSnapshotsError          StorageNotRaft: the server's storage has no snapshots
+    │   ├── WrongNodeError            BalancerMissesLeader: only other nodes send snapshots
     │   ├── LeaderLostError           LeaderLost: it stepped down, was sealed or went away
     │   │   ├── ServerFailedError       ServerFailed: the leader answers with an error
     │   │   └── ServerThrottledError    ServerThrottled: a quota of the server
@@ -38,6 +45,7 @@
     │       ├── RestoreDeniedError      RestoreDenied
     │       ├── RestoreRefusedError     RestoreRefused: the server does not accept the snapshot
     │       ├── RestoreCutOffError      RestoreCutOff: the server did not receive all of it
+    │       ├── UncertainNodeError      RestoreThroughBalancer: it could reach a standby
     │       ├── SnapshotNewerError      SnapshotNewer: from a newer version than the server
     │       ├── OtherKeysError          OtherKeys: the server would need other unseal keys
     │       │   └── OtherSealError          OtherSeal: the server could not start with it
@@ -57,6 +65,7 @@
     │   ├── ObjectNotFoundError       ObjectNotFound
     │   ├── ObjectExistsError         ObjectExists
     │   ├── ObjectChangedError        ObjectChanged: not the object that was read before
+    │   ├── ReadingsDifferError       ReadingsDiffer: two readings returned different bytes
     │   ├── StorageUnreachableError   StorageUnreachable: name, route, port
     │   ├── StorageUntrustedError     StorageUntrusted: its certificate does not verify
     │   ├── StorageUnavailableError   StorageUnavailable: 5xx, timeouts
@@ -72,8 +81,7 @@
     │   ├── UntrustedBackupError      BackupNotTrusted: no trusted key signed it
     │   ├── ReceiptVersionError       ReceiptTooNew: a newer bao-backup wrote it
     │   ├── BackupUnexpectedError     BackupUnexpected: complete, but not the expected one
-    │   ├── DrillFailedError          DrillFailed: a server does not serve the backup's data
-    │   ├── CanaryError               CanaryDiffers: a secret is not as the drill expects it
+    │   ├── DrillFailedError          DrillFailed: a server fails with the backup alone
     │   ├── KeysRefusedError          KeysRefused: well formed, but for another backup
     │   ├── ArchiveForgedError        ArchiveForged: its cluster did not seal it
     │   └── RecordsUnreadableError    RecordsUnreadable: some records cannot be decrypted

@@ -69,3 +69,14 @@ class InternalError(BaoBackupError):
         wrapped = cls(doing, f"{type(error).__name__}{cause}")
         wrapped.__cause__ = error
         return wrapped
+
+
+def error_type_of(reason: str) -> type[BaoBackupError]:
+    """The most general type with this reason. InternalError for an unknown one."""
+    types = [*BaoBackupError.__subclasses__()]
+    while types:
+        kind = types.pop()
+        if kind.reason == reason:
+            return kind
+        types += kind.__subclasses__()
+    return InternalError

@@ -41,4 +41,25 @@ class AnotherManagerError(ConfigurationError):
     """Another manager uses the state folder."""
 
     reason = "AnotherManager"
-    default_hint = "stop the other manager, or give this one a state folder of its own"
+    default_hint = "stop the other manager, or give this one a state directory of its own"
+
+
+class NotificationError(ConfigurationError):
+    """A receiver did not accept a message. The error names the receiver, and never its URL."""
+
+    reason = "NotificationFailed"
+    default_hint = "check the receiver and its URL, then run bao-backup notify test"
+
+
+class NotASnapshotError(ConfigurationError):
+    """The data is of another program, or of an unknown format. Nothing shows that it is damaged."""
+
+    reason = "NotASnapshot"
+    default_hint = "use a Raft snapshot of OpenBao or Vault"
+
+
+class SnapshotPackedError(NotASnapshotError):
+    """The data was compressed, encrypted or encoded. A whole snapshot may be inside."""
+
+    reason = "SnapshotPacked"
+    default_hint = "unpack it, and use the snapshot inside"

@@ -10,7 +10,7 @@ class ExtraMissingError(ConfigurationError):
     """A library that only some commands need is not installed."""
 
     reason = "ExtraMissing"
-    default_hint = "install the extra, as pip install '/path/to/bao-backup[keys]'"
+    default_hint = "install the extra that has it"
 
 
 class KeysUnusableError(ConfigurationError):
@@ -21,7 +21,7 @@ class KeysUnusableError(ConfigurationError):
 
 
 class SealUnsupportedError(ConfigurationError):
-    """The seal needs a vendor's library or device, and cannot be opened here."""
+    """The seal needs a vendor's library or device, or the records have a form that cannot be opened here."""
 
     reason = "SealUnsupported"
     default_hint = "to read the backup, restore it into a server with that seal"
@@ -63,7 +63,7 @@ class ArchiveForgedError(VerificationError):
 
 
 class RecordsUnreadableError(VerificationError):
-    """The keys open the backup, but some of its records cannot be decrypted."""
+    """The keys open the backup, but some of its records fail their authentication."""
 
     reason = "RecordsUnreadable"
     default_hint = "take another backup and prove it; if it fails, too, the server's data is damaged"

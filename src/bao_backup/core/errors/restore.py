@@ -36,7 +36,20 @@ class RestoreCutOffError(RestoreError):
     """The connection ended before the server had received the whole snapshot. Nothing was applied."""
 
     reason = "RestoreCutOff"
-    default_hint = "nothing was applied; check for a restart of the server or a proxy, and restore again"
+    default_hint = (
+        "nothing was applied; check for a restart of the server or a proxy, and the listener's "
+        "http_read_timeout and max_request_size; then restore again"
+    )
+
+
+class UncertainNodeError(RestoreError):
+    """The address is a load balancer, which could give the snapshot to a standby. Nothing was sent."""
+
+    reason = "RestoreThroughBalancer"
+    default_hint = (
+        "nothing was changed; name an address of the leader alone, such as that of a port forward, with --to "
+        "or in spec.connection.addresses"
+    )
 
 
 class SnapshotNewerError(RestoreError):

@@ -19,7 +19,7 @@ class UnknownTokenError(LoginError):
     reason = "TokenUnknown"
     default_hint = (
         "use another token: this one has expired, was revoked, has no uses left, is mistyped, or is not "
-        "allowed from this address; in your shell, run bao login"
+        "allowed from this address; with a document, replace it in its Secret; else run bao login"
     )
 
 
@@ -80,7 +80,10 @@ class SnapshotCutOffError(SnapshotError):
     """The connection ended before the snapshot was complete."""
 
     reason = "SnapshotCutOff"
-    default_hint = "check whether the server restarted, or whether a proxy limits time or size"
+    default_hint = (
+        "check whether the server restarted, or whether its listener's http_write_timeout or a proxy's limit "
+        "of time or size ends the download"
+    )
 
 
 class SnapshotStalledError(SnapshotError):
@@ -110,6 +113,16 @@ class NoSnapshotsError(SnapshotError):
     transient = False
 
 
+class WrongNodeError(SnapshotError):
+    """A load balancer gives every snapshot request to a node without the leader's data."""
+
+    reason = "BalancerMissesLeader"
+    default_hint = (
+        "let the load balancer choose the active node (sys/health answers 200 there), take removed nodes out "
+        "of it, or name each node's own address in spec.connection.addresses or with --address"
+    )
+
+
 class LeaderLostError(SnapshotError):
     """The server cannot serve this call now: it stepped down, was sealed, stopped, or is not ready."""
 
@@ -128,7 +141,7 @@ class ServerFailedError(LeaderLostError):
 
 
 class ServerThrottledError(LeaderLostError):
-    """A quota of the server refuses the call.
+    """A quota of the server, or the rate limit of a proxy, refuses the call.
 
     Args:
         retry_after: seconds to wait before a retry, as the server asks; 0 if it names none.
@@ -136,7 +149,8 @@ class ServerThrottledError(LeaderLostError):
 
     reason = "ServerThrottled"
     default_hint = (
-        "raise the server's rate limit (sys/quotas/rate-limit) for logins and sys/storage/raft/snapshot"
+        "raise the rate limit of the server (sys/quotas/rate-limit), or of a proxy before it, for logins, "
+        "sys/leader and sys/storage/raft/snapshot"
     )
 
     def __init__(

@@ -16,6 +16,11 @@ class StorageError(BaoBackupError):
     reason = "StorageFailed"
     default_hint = "check spec.backup.target or --target, and the store's own log"
 
+    #: How often the request was retried.
+    retries = 0
+    #: An upload failed by chance, and the store could not retry without its data. A new upload may succeed.
+    restartable = False
+
 
 class StorageDeniedError(StorageError):
     """The store accepts our identity, but denies the request."""
@@ -103,6 +108,14 @@ class ObjectChangedError(StorageError):
 
     reason = "ObjectChanged"
     default_hint = "somebody else writes to this prefix; run it again"
+
+
+class ReadingsDifferError(StorageError):
+    """One reading of an object failed its checks, and a second one returned other bytes."""
+
+    reason = "ReadingsDiffer"
+    default_hint = "run it again; if it repeats, look for a proxy, a network or a disk that changes data"
+    transient = True
 
 
 class StorageUnreachableError(StorageError):

@@ -10,7 +10,7 @@ class VerificationError(BaoBackupError):
 
     exit_code = 6
     reason = "VerificationFailed"
-    default_hint = "do not rely on this backup; take another backup"
+    default_hint = "this says nothing about the backup's bytes: bao-backup verify checks those"
 
 
 class ArchiveError(VerificationError):

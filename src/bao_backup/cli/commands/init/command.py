@@ -23,6 +23,7 @@ from bao_backup.cli.commands.init.answers import (
 from bao_backup.cli.commands.init.files import NewFiles
 from bao_backup.cli.commands.init.login import METHODS, LoginQuestion, secret_of
 from bao_backup.cli.commands.init.questions import COUNT, DOING, Questions
+from bao_backup.cli.commands.init.receiver import ask_receivers
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server import ServerOptions, select_connection, server_options
 from bao_backup.core.documents.auth import Auth
@@ -30,6 +31,7 @@ from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.notify.receivers import SECRET
 from bao_backup.core.policies.from_document import request_of_document
 from bao_backup.core.policies.request import Accounts, Purpose
 from bao_backup.core.policies.server import rules, to_hcl
@@ -72,6 +74,12 @@ secrets/openbao-approle; userpass and ldap read username and password.
 @click.option(
     "--keep-monthly", type=COUNT, metavar="N", default=12, show_default=True, help="Months to keep."
 )
+@click.option(
+    "--min-keep", type=COUNT, metavar="N", default=5, show_default=True, help="Newest backups to keep."
+)
+@click.option(
+    "--notify", multiple=True, metavar="[NAME=]URL", help="Who is told when backups fail. Repeatable."
+)
 @click.option("--non-interactive", is_flag=True, help="Ask no questions. Fail if an answer is missing.")
 def init_command(
     *,
@@ -81,12 +89,14 @@ def init_command(
     target: str | None,
     schedule: str,
     time_zone: str,
+    notify: tuple[str, ...],
     non_interactive: bool,
     **keep: int,
 ) -> None:
     """Write a first configuration. Each answer is tested at once.
 
-    It asks for server, login, target, schedule and retention. Secrets are not shown while you type them.
+    It asks for server, login, target, schedule, retention and who is told of failures. Secrets are not shown
+    while you type them.
     """
     if file.exists():
         raise ConfigurationError(
@@ -110,12 +120,17 @@ def init_command(
     backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
     text = format_document(connection, {**backup, "retention": _ask_retention(ask, keep)})
     document = parse_cluster(yaml.safe_load(text), strict=True)
+    if receivers := ask_receivers(notify, interactive=ask.interactive):
+        files.add_secret(secrets / SECRET, receivers)
+        print_message(f"serve sends notifications; in cron, add --notify-file {secrets / SECRET}")
+    if not secrets.exists():
+        files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
     files.write()
     write_out(str(file))
     if method is AuthMethod.TOKEN:
         token_file = secrets / auth.secret / "token"
-        print_message(f"the token is now in {token_file}: replace it by a login with least rights")
+        print_message(f"the token is now in {token_file}: replace it by a least-privilege login")
     _print_next_steps(document, file)
 
 
@@ -162,6 +177,10 @@ def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
         if count := ask.count(f"Keep one backup a {period}, for how many {period}s", given[f"keep_{rule}"]):
             retention[f"keep{rule.title()}"] = count
             kept.append(f"{count} {rule}")
+    # By periods alone, a backup after an accident would delete that day's backup from before it.
+    if retention and (newest := given["min_keep"]):
+        retention["minKeep"] = newest
+        kept.insert(0, f"the newest {newest}")
     print_message(
         f"runs keep {', '.join(kept)} backups, and delete the others" if kept else "runs keep all backups"
     )

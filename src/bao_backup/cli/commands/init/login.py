@@ -106,7 +106,7 @@ class LoginQuestion:
 def _advise(rights: Capabilities) -> str:
     """What the login still needs for a backup. Empty if it may read snapshots."""
     if rights is None:
-        return "its rights cannot be read: bao-backup check shows whether it can back up"
+        return "its permissions cannot be read: bao-backup check shows whether it can back up"
     if rights[SNAPSHOT_PATH] & {"read", "root"}:
         return ""
     return "it needs the policy that is printed at the end, and must be of the root namespace"

@@ -1,0 +1,49 @@
+"""The servers of a cluster, as the API's callers name them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.connection import parse_address
+
+
+@dataclass(frozen=True)
+class Server:
+    """The servers of one cluster, and the token to log in with."""
+
+    #: URLs, such as "https://vault-0.example:8200".
+    addresses: tuple[str, ...]
+    #: The file with the token. None: the variable BAO_TOKEN has it.
+    token_file: Path | None = None
+    #: The CA to trust, in PEM. None: the system's.
+    ca_file: Path | None = None
+    #: The name in the certificates. "": the host of the address.
+    server_name: str = ""
+    #: The files with a client certificate and its key, in PEM, for servers that demand one.
+    client_certificate: tuple[Path, Path] | None = None
+
+
+def access_of(server: Server) -> ServerAccess:
+    """The server's settings. Raises ConfigurationError for a wrong address."""
+    for address in server.addresses:
+        parse_address(address)
+    auth = Auth(
+        method=AuthMethod.TOKEN, file="" if server.token_file is None else str(server.token_file.absolute())
+    )
+    certificate, key = [str(file.absolute()) for file in server.client_certificate or ()] or ["", ""]
+    return ServerAccess(
+        connection=ConnectionSpec(
+            addresses=server.addresses,
+            ca_file="" if server.ca_file is None else str(server.ca_file.absolute()),
+            server_name=server.server_name,
+            client_cert_file=certificate,
+            client_key_file=key,
+        ),
+        auth=auth,
+        token_variable="BAO_TOKEN" if server.token_file is None else "",
+        login_source="BAO_TOKEN" if server.token_file is None else "Server.token_file",
+    )

@@ -1,0 +1,24 @@
+"""Tells Vault from OpenBao. Both have versions 2.x, so a version alone is often not enough.
+
+A product is one of the two names below, or empty if it is unknown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+OPENBAO = "OpenBao"
+VAULT = "Vault"
+
+
+def product_of_version(version: str) -> str:
+    """Vault for a version that OpenBao never had (it began with 2.0.0), else empty."""
+    plain = version.removeprefix("v")
+    return VAULT if plain.startswith(("0.", "1.")) or "+ent" in plain else ""
+
+
+def product_of_server(version: str, health_fields: Container[str]) -> str:
+    """The product that answered `sys/health` with these fields. Only Vault names its edition there."""
+    if "enterprise" in health_fields:
+        return VAULT
+    return product_of_version(version) or (OPENBAO if version else "")

@@ -1,0 +1,145 @@
+"""Runs a user's shell or command in the foreground, and never lets it outlive this process."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import subprocess
+import termios
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from types import FrameType
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.signals import acknowledge_interrupt
+
+#: linux/prctl.h.
+_PR_SET_PDEATHSIG = 1
+#: The terminal sends these to every process of its foreground group.
+_TYPED = (signal.SIGINT, signal.SIGQUIT)
+
+
+@contextmanager
+def controlling_terminal() -> Iterator[int | None]:
+    """A descriptor of this process's terminal, also if standard input is a pipe. None without one."""
+    terminal = None
+    with suppress(OSError):
+        terminal = os.open("/dev/tty", os.O_RDWR)
+    try:
+        yield terminal
+    finally:
+        if terminal is not None:
+            os.close(terminal)
+
+
+def run_child(
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    stdin: int | None,
+    is_shell: bool,
+    grace: int = 10,
+) -> int:
+    """Run it to its end, and return its exit code; after a signal 128 and its number, as shells do.
+
+    Ctrl-C is for the child alone. SIGTERM and SIGHUP are passed on, and end it within `grace` seconds. Call
+    this in the main thread. Raises ConfigurationError if the command cannot be started.
+    """
+    with controlling_terminal() as terminal:
+        modes = _modes(terminal)
+        child: subprocess.Popen[bytes] | None = None
+        early: list[int] = []
+
+        def pass_on(number: int, _frame: FrameType | None = None) -> None:
+            acknowledge_interrupt()
+            if child is None:
+                early.append(number)
+            elif number == signal.SIGALRM:
+                child.kill()
+            elif number not in _TYPED:
+                # A shell ignores SIGTERM. At SIGHUP it also ends its jobs.
+                child.send_signal(signal.SIGHUP if is_shell else number)
+                signal.alarm(signal.alarm(0) or grace)
+            elif not _in_foreground(terminal):
+                child.send_signal(number)
+
+        with _handling(pass_on):
+            child = _start(command, environment, stdin, signal.SIGHUP if is_shell else signal.SIGKILL)
+            for number in early:
+                pass_on(number)
+            code = child.wait()
+        if code < 0 and terminal is not None and modes is not None:
+            _take_back(terminal, modes)
+    return code if code >= 0 else 128 - code
+
+
+def _start(
+    command: Sequence[str], environment: Mapping[str, str], stdin: int | None, at_our_end: int
+) -> subprocess.Popen[bytes]:
+    prctl, parent = ctypes.CDLL(None).prctl, os.getpid()
+
+    def end_with_parent() -> None:
+        prctl(_PR_SET_PDEATHSIG, at_our_end, 0, 0, 0)
+        if os.getppid() != parent:
+            os._exit(1)
+
+    try:
+        return subprocess.Popen(  # noqa: S603 - the user's own command, without a shell
+            command,
+            env=environment,
+            stdin=stdin,
+            # Ours are not inheritable. The user's must stay open, as those of `<(...)`.
+            close_fds=False,
+            preexec_fn=end_with_parent,  # noqa: PLW1509 - it takes no lock
+        )
+    except OSError as error:
+        why = (error.strerror or "it cannot be started").lower()
+        raise ConfigurationError(f"run {command[0]}", why, hint="correct the command after --") from error
+
+
+@contextmanager
+def _handling(handler: Callable[[int, FrameType | None], None]) -> Iterator[None]:
+    """Handle the signals that would end this process. Under nohup, SIGHUP stays ignored."""
+    numbers = (*_TYPED, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
+    before = {
+        number: signal.signal(number, handler)
+        for number in numbers
+        if number != signal.SIGHUP or signal.getsignal(number) is not signal.SIG_IGN
+    }
+    try:
+        yield
+    finally:
+        signal.alarm(0)
+        for number, old in before.items():
+            signal.signal(number, old)
+
+
+def _in_foreground(terminal: int | None) -> bool:
+    with suppress(OSError):
+        return terminal is not None and os.tcgetpgrp(terminal) == os.getpgrp()
+    return False
+
+
+def _modes(terminal: int | None) -> list[int | list[bytes | int]] | None:
+    """The modes of the terminal, if this process is in its foreground."""
+    return termios.tcgetattr(terminal) if terminal is not None and _in_foreground(terminal) else None
+
+
+def _take_back(terminal: int, modes: list[int | list[bytes | int]]) -> None:
+    """A shell that was killed leaves the terminal without echo, and with a dead foreground group."""
+    before = signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+    with suppress(OSError, termios.error):  # the terminal was closed
+        if not _is_alive(os.tcgetpgrp(terminal)):
+            os.tcsetpgrp(terminal, os.getpgrp())
+        if _in_foreground(terminal):
+            termios.tcsetattr(terminal, termios.TCSANOW, modes)
+    signal.signal(signal.SIGTTOU, before)
+
+
+def _is_alive(group: int) -> bool:
+    try:
+        os.killpg(group, 0)
+    except ProcessLookupError:
+        return False
+    return True

@@ -1,0 +1,81 @@
+"""Prints tables and JSON lists of any length, in constant memory."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import chain, islice
+from typing import Any, TypeVar
+
+import msgspec
+
+from bao_backup.core.errors.base import one_line
+from bao_backup.terminal.output import print_table, write_out
+from bao_backup.terminal.table import GAP, Layout
+
+#: How many rows are formatted at once. A longer table is not fitted to the terminal.
+ROWS = 2000
+#: How many characters are written at once.
+_WRITTEN = 64 << 10
+
+T = TypeVar("T")
+
+
+def print_long_table(
+    columns: Sequence[str],
+    items: Iterable[T],
+    row: Callable[[T], Sequence[str]],
+    *,
+    right: tuple[str, ...] = (),
+    text: str = Layout().text,
+    optional: tuple[str, ...] = (),
+) -> None:
+    """Print a row for each item, as `print_table` does. The items are iterated up to three times."""
+    first = [row(item) for item in islice(items, ROWS + 1)]
+    if len(first) <= ROWS:
+        print_table(columns, first, right=right, text=text, optional=optional)
+        return
+    widths = [len(name) for name in columns]
+    for item in items:
+        widths = [max(width, len(one_line(cell))) for width, cell in zip(widths, row(item), strict=True)]
+    form = GAP.join(
+        f"{{:{'>' if name in right else '<'}{width}}}" for name, width in zip(columns, widths, strict=True)
+    )
+    write_lines(form.format(*map(one_line, cells)).rstrip() for cells in chain([columns], map(row, items)))
+
+
+def print_json_list(items: Iterable[Any], *, name: str = "", before: Mapping[str, Any] | None = None) -> None:
+    """Print a list as `print_json` does. With `name`, it is the last field of an object, after `before`."""
+    empty = _indented({**(before or {}), name: []} if name else [])
+    head, _, tail = empty.rpartition("[]")
+    write_lines(_json_lines(iter(items), head, tail, "  " if name else ""))
+
+
+def write_lines(lines: Iterable[str]) -> None:
+    """Print lines on standard output, many with one call."""
+    batch, size = [], 0
+    for line in lines:
+        batch.append(line)
+        size += len(line) + 1
+        if size >= _WRITTEN:
+            write_out("\n".join(batch))
+            batch, size = [], 0
+    if batch:
+        write_out("\n".join(batch))
+
+
+def _json_lines(items: Iterator[Any], head: str, tail: str, indent: str) -> Iterator[str]:
+    inner = f"{indent}  "
+    texts = (inner + _indented(item).replace("\n", f"\n{inner}") for item in items)
+    last = next(texts, None)
+    if last is None:
+        yield f"{head}[]{tail}"
+        return
+    yield f"{head}["
+    for text in texts:
+        yield f"{last},"
+        last = text
+    yield f"{last}\n{indent}]{tail}"
+
+
+def _indented(value: Any) -> str:
+    return msgspec.json.format(msgspec.json.encode(value), indent=2).decode()

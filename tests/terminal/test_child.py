@@ -1,0 +1,98 @@
+"""The child of `browse`: its exit code, its signals and its terminal. It never outlives its parent."""
+
+import os
+import signal
+import subprocess
+import sys
+import termios
+from pathlib import Path
+
+import pytest
+from tests.harness.process import wait_until
+from tests.terminal.keyboard import CTRL_C, Keyboard
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.terminal.child import run_child
+
+PARENT = """
+import os, sys
+from bao_backup.signals import answering_interrupts
+from bao_backup.terminal.child import run_child
+with answering_interrupts():
+    sys.exit(run_child(sys.argv[2:], os.environ, stdin=None, is_shell=sys.argv[1] == "shell", grace=1))
+"""
+
+
+def parent(kind, *command):
+    """The command line of a process that runs this child."""
+    return [sys.executable, "-c", PARENT, kind, *command]
+
+
+def has_ended(pid):
+    """Also where nobody collects orphans."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
+    except OSError:
+        return True
+
+
+@pytest.mark.parametrize(("script", "code"), [("exit 0", 0), ("exit 42", 42), ("kill -KILL $$", 137)])
+def test_the_exit_code(script, code):
+    """As a shell reports it. The handlers of signals are as before."""
+    before = signal.getsignal(signal.SIGTERM)
+    assert run_child(["sh", "-c", script], os.environ, stdin=None, is_shell=False) == code
+    assert signal.getsignal(signal.SIGTERM) is before
+
+
+def test_a_file_that_cannot_be_executed(tmp_path):
+    """A script without its first line."""
+    file = tmp_path / "script"
+    file.write_text("true")
+    file.chmod(0o700)
+    with pytest.raises(ConfigurationError, match="exec format error"):
+        run_child([str(file)], os.environ, stdin=None, is_shell=False)
+
+
+@pytest.mark.parametrize(
+    ("trap", "sent", "code"),
+    [
+        ("", signal.SIGINT, 130),
+        ("trap '' TERM;", signal.SIGTERM, 137),
+        ("trap '' TERM HUP;", signal.SIGKILL, -9),
+    ],
+    ids=["passed on", "killed after the grace", "with its parent"],
+)
+def test_a_signal_to_the_parent_ends_the_child(trap, sent, code):
+    """Also a child that ignores it."""
+    command = parent("command", "sh", "-c", f"{trap} echo $$; exec sleep 3600")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as process:
+        child = int(process.stdout.readline())
+        wait_until("sleep", lambda: Path(f"/proc/{child}/comm").read_text() == "sleep\n", seconds=30)
+        process.send_signal(sent)
+        assert process.wait(300) == code
+    wait_until("the child's end", lambda: has_ended(child), seconds=30)
+
+
+def test_ctrl_c_is_for_the_child():
+    """A command such as a pager survives it, and then decides the exit code."""
+    script = "import os, signal as s; s.signal(2, lambda *_: os.write(1, b'caught')); os.write(1, b'ready')"
+    script += "\nimport select\nwhile not select.select([0], [], [], 0.1)[0]: pass\nraise SystemExit(5)"
+    with Keyboard(parent("command", sys.executable, "-ISc", script), os.environ) as person:
+        person.expect("ready")
+        person.type(CTRL_C)
+        person.expect("caught")
+        person.type("\n")
+        assert person.process.wait(300) == 5
+
+
+def test_a_killed_shell_gives_the_terminal_back():
+    """With echo, and to the script that goes on."""
+    script = '"$@"; echo "code $?"; read -r line; echo "read $line"; read -r line'
+    variables = os.environ | {"PS1": "ready> ", "HISTFILE": "", "TERM": "dumb"}
+    with Keyboard(["sh", "-c", script, "sh", *parent("shell", "bash", "--norc")], variables) as person:
+        person.expect("ready> ")
+        person.type("stty -echo; kill -KILL $$\n")
+        person.expect("code 137")
+        person.type("more\n")
+        person.expect("read more")
+        assert termios.tcgetattr(person.terminal)[3] & termios.ECHO

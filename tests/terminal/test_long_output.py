@@ -1,0 +1,22 @@
+"""Long output has the same form as short output."""
+
+from __future__ import annotations
+
+import pytest
+
+from bao_backup.terminal.long_output import ROWS, print_json_list, print_long_table
+from bao_backup.terminal.output import print_json, print_table
+
+
+@pytest.mark.parametrize("count", [0, 1, ROWS + 1])
+def test_the_same_text(count: int, capsys: pytest.CaptureFixture[str]) -> None:
+    """Tables, lists, and objects that end with a list."""
+    rows = [(f"a\n{{{number}}}[]", str(number), "") for number in range(count)]
+    print_table(("A", "B", "C"), rows, right=("B",))
+    print_json(rows)
+    print_json({"first": [], "last": rows})
+    expected = capsys.readouterr().out
+    print_long_table(("A", "B", "C"), rows, tuple, right=("B",))
+    print_json_list(rows)
+    print_json_list(rows, name="last", before={"first": []})
+    assert capsys.readouterr().out == expected
