@@ -3,127 +3,169 @@
 from __future__ import annotations
 
 import argparse
-import shutil
+import dataclasses
+import os
+import platform
+import re
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Sequence
-from dataclasses import replace
-from functools import partial
+import time
+import traceback
+from datetime import date
+from importlib.metadata import version
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 from tests.harness import build
-from tests.harness.certificates import Authority
-from tests.harness.errors import HarnessError
-from tests.harness.storage.minio import Minio
+from tests.harness.openbao.server_program import OPENBAO
 
 from bench.cases import CASES
-from bench.operator.scale import LARGE, SMALL, Scale, operator
-from bench.places import Bucket
-from bench.plan import FULL, QUICK, Plan
-from bench.report import Section, document, machine, own_versions, section_text
-from bench.stage import Stage
-from bench.usage.figures import ContenderError, processors_busy
+from bench.document import document, section_text
+from bench.plan import FULL, GIB, QUICK, Load, Plan
+from bench.report import Run
+from bench.stage import staged
+from bench.usage.figures import processors_busy
 
-BUCKET = "bench"
-#: The case that needs Kubernetes, and none of the others' servers.
-OPERATOR = "operator"
-NAMES = (*CASES, OPERATOR)
+#: The options that change the plan, with their help.
+SIZES = {
+    "runs": f"rounds of each comparison ({FULL.runs}; fewer of long ones, unless this is given)",
+    "times": "so many times the data in the cases backup, restore, verify and opening (1)",
+    "clusters": f"of the cases operator and page ({FULL.clusters:,})",
+    "due": "how many of the operator's clusters are due at once (1 of 10)",
+    "rest": f"seconds that the operator is watched at rest ({FULL.operator.rest:g})",
+    "records": f"of the cases secrets ({FULL.records:,}) and recover ({2 * FULL.recovered:,})",
+}
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Run the chosen cases; the exit status is 1 when something could not be measured."""
+    """Run the chosen cases; the exit status is 1 when one of them has no figures."""
     options = _options(arguments)
-    plan = QUICK if options.quick else FULL
-    if options.runs:
-        plan = msgspec.structs.replace(plan, runs=options.runs)
-    names = options.cases or NAMES
-    with tempfile.TemporaryDirectory(prefix="bao-backup-bench-") as name:
-        try:
-            print(machine(), flush=True)
-            copying = [each for each in names if each != OPERATOR]
-            archives = options.archives or Path(name) / "archives"
-            sections = _measure(Path(name), archives, plan, copying) if copying else []
-            if OPERATOR in names:
-                sections.append(_shown(lambda: operator(Path(name), _scale(options), _say), plan))
-        except (HarnessError, ContenderError, subprocess.CalledProcessError) as error:
-            print(f"bench: {error}", file=sys.stderr)
-            return 1
-    if options.write:
-        flags = (["--quick"] if options.quick else []) + (
-            [f"--runs {plan.runs}"] if set(names) & set(CASES) else []
-        )
-        sizes = [
-            f"--{each} {getattr(options, each)}" for each in ("clusters", "due") if getattr(options, each)
-        ]
-        how = " ".join(["python -m bench", *flags, *sizes, *options.cases])
-        options.write.write_text(document(sections, how, _versions(names)), encoding="utf-8")
-    if options.json:
-        options.json.write_bytes(msgspec.json.encode(sections))
-    return 0
+    if options.stored:
+        run = options.stored
+        _save(run, options)
+    else:
+        run = _measure(options)
+    lacking = [name for name in run.cases if name not in run.sections]
+    if lacking:
+        print(f"bench: no figures of {', '.join(lacking)}", file=sys.stderr)
+    return 1 if lacking else 0
 
 
 def _options(arguments: list[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("cases", nargs="*", metavar="CASE", help=f"of {', '.join(NAMES)} (all)")
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)} (all)")
     parser.add_argument("--quick", action="store_true", help="small sizes: shows that it runs, not how fast")
-    parser.add_argument("--runs", type=int, help=f"pairs of runs that count ({FULL.runs})")
-    parser.add_argument("--clusters", type=int, help=f"of the case operator ({LARGE.clusters:,})")
-    parser.add_argument("--due", type=int, help="how many of them are due at once (1 of 10)")
-    parser.add_argument("--archives", type=Path, help="folder that keeps prepared archives for the next time")
-    parser.add_argument("--write", type=Path, metavar="FILE", help="write the page, as docs/benchmarks.md")
-    parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures")
+    for name, words in SIZES.items():
+        parser.add_argument(f"--{name}", type=_positive, metavar="N", help=words)
+    parser.add_argument("--write", type=Path, metavar="FILE", help="write the page, after each case")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures, after each case")
+    parser.add_argument(
+        "--from", dest="stored", type=_stored, metavar="FILE", help="measure nothing: take what --json wrote"
+    )
     options = parser.parse_args(arguments)
-    unknown = [name for name in options.cases if name not in NAMES]
-    if unknown:
-        parser.error(f"unknown: {', '.join(unknown)}; there are {', '.join(NAMES)}")
+    if unknown := [name for name in options.cases if name not in CASES]:
+        parser.error(f"unknown: {', '.join(unknown)}; there are {', '.join(CASES)}")
+    if options.stored and (_given(options) or not options.write):
+        parser.error("--from needs --write, and takes no cases or sizes")
     return options
 
 
-def _measure(folder: Path, archives: Path, plan: Plan, names: list[str]) -> list[Section]:
-    authority = Authority(folder / "authority")
-    with Minio(folder / "minio", build.binary("minio", _say)) as minio:
-        minio.root.make_bucket(BUCKET)
-        stage = Stage(folder, archives, authority, Bucket(minio, BUCKET), build.binary("rclone", _say), _say)
-        return [_shown(partial(CASES[name], stage, plan), plan) for name in names]
+def _positive(text: str) -> int:
+    if not text.isdecimal() or not int(text):
+        raise argparse.ArgumentTypeError(f"expected a number of 1 or more, not {text}")
+    return int(text)
 
 
-def _shown(case: Callable[[], Section], plan: Plan) -> Section:
-    """What the case measured, printed; and how busy the machine was before."""
-    busy = processors_busy(0.5 if plan is QUICK else 5)
-    section = replace(case(), busy=busy)
-    print(f"\n{section_text(section)}", flush=True)
-    return section
+def _stored(file: str) -> Run:
+    try:
+        return msgspec.json.decode(Path(file).read_bytes(), type=Run)
+    except (OSError, msgspec.DecodeError) as error:
+        raise argparse.ArgumentTypeError(f"expected a file that --json wrote: {error}") from error
 
 
-def _scale(options: argparse.Namespace) -> Scale:
-    scale = SMALL if options.quick else LARGE
-    clusters = options.clusters or scale.clusters
-    due = options.due or (clusters // 10 if options.clusters else scale.due)
-    return msgspec.structs.replace(scale, clusters=clusters, due=due)
+def _given(options: argparse.Namespace) -> list[str]:
+    """The words of the command that decide what is measured."""
+    sizes = [f"--{name} {getattr(options, name)}" for name in SIZES if getattr(options, name)]
+    return [*(["--quick"] if options.quick else []), *sizes, *options.cases]
 
 
-def _versions(names: Sequence[str]) -> list[str]:
-    tools = []
-    if any(name in CASES for name in names):
-        tools += [
-            [str(build.binary("minio")), "--version"],
-            [str(build.binary("rclone")), "version"],
-            [shutil.which("curl") or "curl", "--version"],
-            [str(build.binary("vault")), "version"],
-        ]
-    if OPERATOR in names:
-        tools += [
-            [str(build.binary("kube-apiserver")), "--version"],
-            [str(build.binary("etcd")), "--version"],
-        ]
-    return [f"Ours: {own_versions()}", f"Others: {'; '.join(map(_first_line, tools))}"]
+def _plan(options: argparse.Namespace) -> Plan:
+    plan, times = QUICK if options.quick else FULL, options.times or 1
+    clusters = options.clusters or plan.operator.clusters
+    due = options.due or (max(clusters // 10, 1) if options.clusters else plan.operator.due)
+
+    def larger(loads: tuple[Load, ...]) -> tuple[Load, ...]:
+        return tuple(replace(load, size=load.size * times) for load in loads)
+
+    return replace(
+        plan,
+        runs=options.runs or plan.runs,
+        in_time=not options.runs,
+        backups=larger(plan.backups),
+        restores=larger(plan.restores),
+        verify=plan.verify * times,
+        operator=replace(plan.operator, clusters=clusters, due=due, rest=options.rest or plan.operator.rest),
+        clusters=options.clusters or plan.clusters,
+        records=options.records or plan.records,
+        recovered=options.records // 2 if options.records else plan.recovered,
+    )
 
 
-def _first_line(command: list[str]) -> str:
-    done = subprocess.run(command, capture_output=True, text=True, check=True)
-    return done.stdout.splitlines()[0].partition(" (")[0]
+def _measure(options: argparse.Namespace) -> Run:
+    plan, command = _plan(options), " ".join(["python -m bench", *_given(options)])
+    today = date.today().isoformat()  # noqa: DTZ011 - the reader's own day
+    run = Run(today, command, _machine(), _versions(), options.cases or list(CASES))
+    _save(run, options)
+    for name in run.cases:
+        begun, busy = time.monotonic(), processors_busy(0.1 if options.quick else 1)
+        try:
+            with (
+                tempfile.TemporaryDirectory(prefix="bench-") as folder,
+                staged(Path(folder) / "case", _say) as stage,
+            ):
+                run.sections[name] = dataclasses.replace(CASES[name](stage, plan), busy=busy)
+                print(f"{section_text(run.sections[name])}\n", flush=True)
+        except Exception as error:  # noqa: BLE001 - it is reported, and the other cases still count
+            traceback.print_exc()
+            run.sections.pop(name, None)
+            run.failed[name] = f"{type(error).__name__}: {error}"
+        _save(run, options)
+        _say(f"{name} {'FAILED after' if name in run.failed else 'took'} {time.monotonic() - begun:.0f} s")
+    return run
+
+
+def _save(run: Run, options: argparse.Namespace) -> None:
+    if options.json:
+        options.json.write_bytes(msgspec.json.format(msgspec.json.encode(run)))
+    if options.write:
+        options.write.write_text(document(run), encoding="utf-8")
+
+
+def _machine() -> str:
+    model = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text("utf-8"), re.MULTILINE)
+    memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / GIB
+    name, kernel = model[1] if model else platform.machine(), platform.release().partition("-")[0]
+    return f"{len(os.sched_getaffinity(0))} cores ({name}), {memory:.0f} GiB of memory, Linux {kernel}"
+
+
+def _versions() -> str:
+    curl = subprocess.run(["curl", "--version"], capture_output=True, text=True, check=True).stdout
+    packaged = {
+        "Vault": "vault",
+        "MinIO": "minio-server",
+        "rclone": "rclone",
+        "Kubernetes": "kubernetes-server",
+    }
+    versions = {
+        "bao-backup": version("bao-backup"),
+        "Python": platform.python_version(),
+        "OpenBao": OPENBAO.split()[1],
+        **{name: build.PROGRAMS.version_of(package) for name, package in packaged.items()},
+        "curl": curl.split()[1],
+    }
+    return ", ".join(f"{name} {number}" for name, number in versions.items())
 
 
 def _say(words: str) -> None:

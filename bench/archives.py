@@ -1,4 +1,4 @@
-"""Prepares snapshot archives as a server sends them: packed, and framed in HTTP chunks, in a file."""
+"""Prepares snapshot archives as a server sends them: framed in HTTP chunks, in a file."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from bao_backup.core.snapshot.writer import Record, build_archive
 CHUNKS = (2048, 14341)
 #: Values are cut from random bytes: like encrypted ones they do not compress.
 POOL = os.urandom(4 << 20)
+#: From one value's start in POOL to the next: so far that gzip's window of 32 KiB finds no repetition.
+STRIDE = 104_729
 MOUNT = b"logical/8d0f3c1e-5c1b-4f0e-9d55-2a6f0e7b9c44/"
 #: The barrier's form of a value: its key's term, and the version of the form.
 ENCRYPTED = (1).to_bytes(4, "big") + b"\2"
@@ -21,16 +23,15 @@ ENCRYPTED = (1).to_bytes(4, "big") + b"\2"
 
 @dataclass(frozen=True)
 class Shape:
-    """What an archive is like: bytes of its entries, bytes of one entry's value, gzip's level."""
+    """What an archive is like: bytes of its entries, and bytes of one entry's value."""
 
     size: int
-    entry: int
-    level: int
+    entry: int = 64 << 10
 
     @property
     def name(self) -> str:
         """For a file."""
-        return f"{self.size}-{self.entry}-{self.level}"
+        return f"{self.size}-{self.entry}"
 
 
 @dataclass(frozen=True)
@@ -46,11 +47,11 @@ def prepare(shape: Shape, folder: Path, say: Callable[[str], None]) -> Prepared:
     folder.mkdir(parents=True, exist_ok=True)
     for there in folder.glob(f"{shape.name}.*.chunks"):
         return Prepared(there, int(there.suffixes[-2][1:]))
-    say(f"preparing an archive of {shape.size:,} bytes, entries of {shape.entry:,}, level {shape.level}")
+    say(f"preparing an archive of {shape.size:,} bytes, entries of {shape.entry:,}")
     partial = folder / f"{shape.name}.partial"
     size = 0
     with partial.open("wb") as out:
-        for chunk in in_chunks(build_archive(lambda: records(shape), level=shape.level)):
+        for chunk in in_chunks(build_archive(lambda: records(shape), level=0)):
             out.write(b"%x\r\n%b\r\n" % (len(chunk), chunk))
             size += len(chunk)
         out.write(b"0\r\n\r\n")
@@ -63,7 +64,7 @@ def records(shape: Shape) -> Iterator[Record]:
     count = shape.size // shape.entry
     step = (1 << 128) // count
     for number in range(count):
-        start = number * 7919 % (len(POOL) - body)
+        start = number * STRIDE % (len(POOL) - body)
         key = number * step + int.from_bytes(POOL[start : start + 8], "big")
         yield MOUNT + b"%032x" % key, ENCRYPTED + POOL[start : start + body]
 

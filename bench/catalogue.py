@@ -1,32 +1,46 @@
-"""What listing and pruning many backups costs, beside a peer that lists and deletes as many objects."""
+"""What many backups in a bucket cost: listing and pruning them, and the requests of a run."""
 
 from __future__ import annotations
 
+import dataclasses
 import io
+import os
+import shutil
+import statistics
 import tarfile
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
+from itertools import pairwise
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import parse_qs, urlsplit
 
 from msgspec.structs import replace
 from tests.harness import client
+from tests.harness.proxies.calls import Call
+from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.harness.proxies.relay import Seen
 from tests.harness.storage.minio import ROOT
 from tests.harness.storage.s3 import signature
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity, Receipt, Verification, encode_receipt
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bench.contenders import CLUSTER, Contender, ours_on
+from bench.archives import Shape
+from bench.comparison import counted, most_memory, timed
+from bench.contenders import CLUSTER, Contender, ours, ours_on
 from bench.places import Bucket
+from bench.plan import MIB, Plan
+from bench.replay.replay_server import HEALTH
+from bench.report import Section
 from bench.stage import Stage
 from bench.usage.figures import ContenderError, Pair
 
-#: One each hour; so pruning by count has something to drop, and nothing is dated in the future.
-FIRST = datetime(2020, 1, 1, tzinfo=UTC)
+#: Backups are an hour apart, and end here: retention lets deletions collect only beside recent backups.
+NOW = datetime.now(UTC).replace(microsecond=0)
 BODY = 1024
 #: The receipt of each backup, but for its key and its times.
 RECEIPT = Receipt(
@@ -34,18 +48,85 @@ RECEIPT = Receipt(
     size=BODY,
     sha256=sha256(bytes(BODY)).hexdigest(),
     trigger=Trigger.SCHEDULED,
-    cluster=ClusterIdentity(namespace="bench", name="vault"),
+    cluster=ClusterIdentity(namespace="bench", name="vault", id=HEALTH["cluster_id"]),
     snapshot=SnapshotMeta(id="bolt-snapshot", index=1, term=1, version=1, size=BODY),
     members={},
     inventory=Inventory(entries=1, size=BODY),
-    verification=Verification(level=VerifyLevel.HEAD, time=FIRST),
+    verification=Verification(level=VerifyLevel.HEAD, time=NOW),
     tool="bench",
 )
 #: So many objects go into the store with one request.
 AT_ONCE = 2000
+#: Objects on a page of a listing.
+PAGE = 1000
+#: Seconds for all rounds of the prune.
+PRUNING = 75
+#: If so many runs delete nothing, retention is broken.
+LONGEST_CYCLE = 150
+
+CATALOGUE = """\
+S3 holds {count:,} small backups. The peers are `rclone lsf` and `rclone delete`. `prune` also reads the
+receipts that justify each deletion. Rounds of the prune: {runs}."""
+REQUESTS = """\
+A proxy counts the requests to S3 of runs that keep {kept:,} backups, up to the next run that deletes.
+Runs: {runs}. A look at a single page is a request, but no full listing."""
 
 
-@dataclass
+def catalogue(stage: Stage, plan: Plan) -> Section:
+    """Listing and pruning many backups, against rclone on as many objects."""
+    bucket = Catalogue(stage, plan.listed)
+    stage.say(f"writing {plan.listed:,} backups into MinIO")
+    bucket.fill("ours", range(plan.listed // 2))
+    bucket.save_older_half()
+    bucket.fill("ours", range(plan.listed // 2, plan.listed))
+    listed = [bucket.list_all() for _ in range(plan.runs)]
+    stage.say("pruning")
+    pruned = plan.rounds(bucket.prune_half, PRUNING)
+    rows = [
+        timed("list", listed),
+        timed(f"prune {plan.listed // 2:,}", pruned, 1.5),
+        most_memory("peak memory", (pair.ours for pair in (*listed, *pruned))),
+    ]
+    return Section("Listing and pruning", CATALOGUE.format(count=plan.listed, runs=len(pruned)), rows)
+
+
+def requests(stage: Stage, plan: Plan) -> Section:
+    """One cycle of the steady state: from just after a deletion to the end of the next one."""
+    bucket = Catalogue(stage, plan.kept)
+    bucket.fill("", range(plan.kept))
+    runs: list[list[Seen]] = []
+    with (
+        stage.replay(stage.archive(Shape(MIB))) as server,
+        FaultyProxy(stage.target.url, stage.authority) as proxy,
+    ):
+        place, source = dataclasses.replace(stage.target, url=proxy.url), stage.source(server)
+        oldest, _ = next(_backup("", plan.kept))
+        while place.minio.root.keys_in(place.bucket, oldest):
+            if len(runs) == LONGEST_CYCLE:
+                raise ContenderError(f"{len(runs)} runs deleted no backup")
+            mark = len(proxy.seen)
+            stage.run(ours(source, place, "", RetentionPolicy(max_count=plan.kept)))
+            runs.append(proxy.seen[mark:])
+    rows = [
+        counted("full listings in a run", max(_full_listings(run, 2 * plan.kept) for run in runs), 2),
+        counted("requests of a run, on average", round(statistics.mean(map(len, runs)))),
+        counted("requests of the run that deletes", len(runs[-1])),
+    ]
+    return Section("Requests in steady state", REQUESTS.format(kept=plan.kept, runs=len(runs)), rows)
+
+
+def _full_listings(run: list[Seen], objects: int) -> int:
+    """How often a run listed a folder of so many objects from its beginning, and went on past one page."""
+    queries = [parse_qs(urlsplit(each.target).query) for each in run if each.call is Call.LIST]
+    pages = [each for each in queries if f"{CLUSTER}/".startswith(each.get("prefix", [""])[0])]
+    return sum(
+        not {"continuation-token", "start-after"} & set(page)
+        and (objects <= PAGE or "continuation-token" in following)
+        for page, following in pairwise([*pages, {}])
+    )
+
+
+@dataclasses.dataclass
 class Catalogue:
     """A bucket with the backups of one cluster for each contender, below a prefix of its own."""
 
@@ -60,10 +141,24 @@ class Catalogue:
         """Ours, then the peer's: both list the same objects."""
         return Pair(self.stage.run(self._ours("list")), self.stage.run(self._peer("lsf", "ours")))
 
+    def save_older_half(self) -> None:
+        """Keep MinIO's files of what is there now. Linking them back is much quicker than uploading."""
+        shutil.copytree(self._on_disk / "ours", self.stage.folder / "older", copy_function=os.link)
+
+    @property
+    def _on_disk(self) -> Path:
+        return self._target.minio.folder / "data" / self._target.bucket
+
     def prune_half(self) -> Pair:
         """Ours drops half of the backups, with their receipts; the peer deletes as many objects."""
-        self.fill("ours", range(self.backups))
-        self.fill("peer", range(self.backups // 2))
+        for prefix in ("ours", "peer"):
+            shutil.copytree(
+                self.stage.folder / "older", self._on_disk / prefix, copy_function=_link, dirs_exist_ok=True
+            )
+        os.sync()
+        there = self.count("ours"), self.count("peer")
+        if there != (2 * self.backups, 2 * (self.backups // 2)):
+            raise ContenderError(f"{there} objects are there before a prune")
         kept = self.backups - self.backups // 2
         pair = Pair(
             self.stage.run(self._ours("prune", "--max-count", str(kept))),
@@ -75,12 +170,10 @@ class Catalogue:
         return pair
 
     def fill(self, prefix: str, numbers: Iterable[int]) -> None:
-        """Put these backups there where they are missing; their receipts, too."""
-        there = set(self._target.minio.root.keys_in(self._target.bucket, f"{prefix}/"))
-        wanted = {key: body for number in numbers for key, body in _backup(prefix, number)}
-        missing = [key for key in wanted if key not in there]
-        for start in range(0, len(missing), AT_ONCE):
-            self._put({key: wanted[key] for key in missing[start : start + AT_ONCE]})
+        """Put these backups there, with their receipts."""
+        objects = [each for number in numbers for each in _backup(prefix, self.backups - number)]
+        for start in range(0, len(objects), AT_ONCE):
+            self._put(dict(objects[start : start + AT_ONCE]))
 
     def count(self, prefix: str) -> int:
         """How many objects there are."""
@@ -95,10 +188,10 @@ class Catalogue:
                 entry.size = len(body)
                 archive.addfile(entry, io.BytesIO(body))
         body, url = packed.getvalue(), self._target.minio.url
-        path = f"/{self._target.bucket}/packed.tar"
+        path, context = f"/{self._target.bucket}/packed.tar", self._target.minio.root.context
         headers = signature(ROOT, "PUT", urlsplit(url).netloc, path, "", body)
         headers["x-amz-meta-snowball-auto-extract"] = "true"
-        answer = client.request("PUT", url + path, body=body, headers=headers, timeout=300)
+        answer = client.request("PUT", url + path, body=body, headers=headers, context=context, timeout=300)
         if answer.status >= 300:
             raise ContenderError(f"the store did not unpack an archive: {answer.status}")
 
@@ -115,9 +208,14 @@ class Catalogue:
         return Contender((words,), self._target.variables)
 
 
-def _backup(prefix: str, number: int) -> Iterator[tuple[str, bytes]]:
+def _link(source: str, to: str) -> None:
+    with suppress(FileExistsError):  # before the first prune
+        os.link(source, to)
+
+
+def _backup(prefix: str, hours_ago: int) -> Iterator[tuple[str, bytes]]:
     """The keys and the bytes of a backup and its receipt, which agrees with it: else it would not count."""
-    slot = FIRST + timedelta(hours=number)
-    key = backup_key(f"{prefix}/{CLUSTER}", slot, f"{number:08x}")
+    slot = NOW - timedelta(hours=hours_ago)
+    key = backup_key(f"{prefix}/{CLUSTER}".lstrip("/"), slot, f"{hours_ago:08x}")
     yield key, bytes(BODY)
     yield receipt_key(key), encode_receipt(replace(RECEIPT, key=key, started=slot, finished=slot, slot=slot))

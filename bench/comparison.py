@@ -1,41 +1,30 @@
-"""Rows of a table that compare ours with a peer."""
+"""The kinds of rows: a time beside a peer's, peak memory, a count."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from bench.plan import MIB
 from bench.report import Row, mebibytes, seconds
-from bench.usage.figures import Figure, Pair, median, peak, processor, ratio, wall
+from bench.usage.figures import Figure, Pair, Usage, median, ratio, wall
 
-#: Of ours, in MiB.
-PEAK_LIMIT = 80
-
-
-def compared(
-    what: str,
-    pairs: Sequence[Pair],
-    *,
-    wall_target: float | None = None,
-    processor_target: float | None = None,
-) -> list[Row]:
-    """Wall time, processor time and memory of ours and the peer; targets bound the ratios."""
-    return [
-        timed(f"{what}: wall time", pairs, wall, wall_target),
-        timed(f"{what}: processor time", pairs, processor, processor_target),
-        most_memory(f"{what}: peak memory", pairs),
-    ]
+#: Of a run with static keys, in MiB.
+PEAK_LIMIT = 90
 
 
-def timed(what: str, pairs: Sequence[Pair], figure: Figure, target: float | None = None) -> Row:
-    """One figure in seconds."""
+def timed(what: str, pairs: Sequence[Pair], target: float | None = None, figure: Figure = wall) -> Row:
+    """One figure in seconds; the target bounds the ratio."""
     mine = median((pair.ours for pair in pairs), figure)
     peer = median((pair.peer for pair in pairs), figure)
     return Row(what, seconds(mine), seconds(peer), ratio(pairs, figure), target)
 
 
-def most_memory(what: str, pairs: Sequence[Pair]) -> Row:
-    """The most that ours ever had, beside the peer's median."""
-    most = max(pair.ours.peak for pair in pairs)
-    peer = median((pair.peer for pair in pairs), peak)
-    return Row(what, mebibytes(most), mebibytes(peer), most / MIB, PEAK_LIMIT, " MiB")
+def most_memory(what: str, usages: Iterable[Usage], limit: float = PEAK_LIMIT) -> Row:
+    """The highest peak of these runs."""
+    most = max(usage.peak for usage in usages)
+    return Row(what, mebibytes(most), "", most / MIB, limit, " MiB")
+
+
+def counted(what: str, count: float, target: float | None = None) -> Row:
+    """A number of things. Its unit is blank, not empty: it is no ratio."""
+    return Row(what, f"{round(count, 2):,g}", "", count, target, " ")

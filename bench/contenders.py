@@ -10,15 +10,15 @@ from pathlib import Path
 from msgspec.structs import replace
 from tests.harness.openbao.cluster import RaftCluster
 
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import format_target_url
-from bao_backup.core.restore.settings import BackupChoice, RestoreSettings
-from bao_backup.core.restore.settings import BackupLocation as ClusterPlace
+from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
 from bao_backup.core.restore.settings import to_environment as restore_environment
 from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.settings import RunSettings
-from bench.places import Place
+from bench.places import Bucket, Place
 
 PROGRAM = Path(sys.executable).with_name("bao-backup")
 #: The cluster of all backups, as commands are told of it.
@@ -31,8 +31,6 @@ class Source:
 
     url: str
     ca_file: Path
-    #: For curl: a file with the request header that holds the token.
-    header_file: Path
     auth: Auth
 
     def bao(self) -> ServerAccess:
@@ -50,9 +48,11 @@ class Contender:
     variables: Mapping[str, str]
 
 
-def ours(source: Source, place: Place, key: str) -> Contender:
+def ours(source: Source, place: Place, key: str, retention: RetentionPolicy | None = None) -> Contender:
     """`bao-backup backup` as it is: login, proof in flight, upload, check, receipt, revocation."""
-    settings = RunSettings(namespace="bench", name="vault", key=key, bao=source.bao(), target=place.target())
+    settings = RunSettings(
+        namespace="bench", name="vault", key=key, bao=source.bao(), target=place.target(), retention=retention
+    )
     return Contender(((PROGRAM, "backup"),), {**to_environment(settings), **place.credentials})
 
 
@@ -63,58 +63,38 @@ def ours_on(place: Place, command: str, *words: str | Path, prefix: str = "") ->
     return Contender((order,), place.credentials)
 
 
-def ours_restoring(
-    source: Source, wanted: BackupChoice, *, where: Place | None, safety: Place | None = None
-) -> Contender:
-    """`bao-backup restore` as a Job runs it; `where` the backup is: None for a file of this machine."""
-    settings = RestoreSettings(
-        namespace="bench",
-        name="vault",
-        bao=source.bao(),
-        choice=wanted,
-        source=_place_of_cluster(where),
-        safety=_place_of_cluster(safety),
-    )
-    credentials = {**(where.credentials if where else {}), **(safety.credentials if safety else {})}
-    return Contender(((PROGRAM, "restore"),), {**restore_environment(settings), **credentials})
+def ours_restoring(source: Source, wanted: BackupChoice, place: Place) -> Contender:
+    """`bao-backup restore` as a Job runs it, without a safety backup."""
+    where = BackupLocation(target=place.target(), prefix=CLUSTER)
+    settings = RestoreSettings(namespace="bench", name="vault", bao=source.bao(), choice=wanted, source=where)
+    return Contender(((PROGRAM, "restore"),), {**restore_environment(settings), **place.credentials})
 
 
-def vault_restoring(vault: RaftCluster, snapshot: Path) -> Contender:
-    """`vault operator raft snapshot restore FILE`: it sends the file, and ends with the server's answer."""
-    variables = {
-        "VAULT_ADDR": vault.addresses[0],
-        "VAULT_TOKEN": vault.root_token,
-        "VAULT_CACERT": str(vault.ca_file),
-        "HOME": str(vault.folder),
+def own_command(server: RaftCluster, verb: str, snapshot: Path) -> Contender:
+    """`bao operator raft snapshot VERB FILE`, or Vault's. A restore ends before the server has used it."""
+    settings = {
+        "ADDR": server.addresses[0],
+        "TOKEN": server.root_token,
+        "CACERT": str(server.ca_file),
+        "CLIENT_TIMEOUT": "1h",
     }
-    return Contender(((vault.binary, "operator", "raft", "snapshot", "restore", snapshot),), variables)
+    variables = server.program.variables(settings) | {"HOME": str(server.folder)}
+    return Contender(((server.binary, "operator", "raft", "snapshot", verb, snapshot),), variables)
 
 
-def _place_of_cluster(place: Place | None) -> ClusterPlace | None:
-    return ClusterPlace(target=place.target(), prefix=CLUSTER) if place else None
-
-
-def curl_to_rclone(source: Source, place: Place, key: str, rclone: Path) -> Contender:
+def curl_to_rclone(source: Source, header: Path, bucket: Bucket, key: str, rclone: Path) -> Contender:
     """`curl | rclone rcat`: what a shell script would do; it proves nothing of what it stores."""
-    return Contender((curl(source), (rclone, "rcat", *place.flags, place.path(key))), place.variables)
+    upload = (rclone, "rcat", *bucket.flags, bucket.path(key))
+    return Contender((curl(source, header), upload), bucket.variables)
 
 
-def rclone_to_sum(place: Place, key: str, rclone: Path) -> Contender:
+def rclone_to_sum(bucket: Bucket, key: str, rclone: Path) -> Contender:
     """`rclone cat | sha256sum`: reads all of it, and looks at nothing inside."""
-    return Contender(((rclone, "cat", place.path(key)), ("sha256sum",)), place.variables)
+    return Contender(((rclone, "cat", bucket.path(key)), ("sha256sum",)), bucket.variables)
 
 
-def curl_to_nothing(source: Source) -> Contender:
-    """`curl -o /dev/null`: how fast the server is when nobody does anything with its bytes."""
-    return Contender(((*curl(source), "-o", "/dev/null"),), {})
-
-
-def curl(source: Source) -> tuple[str | Path, ...]:
-    """Read the snapshot, with the server's certificate verified; the token is in a file."""
+def curl(source: Source, header: Path) -> tuple[str | Path, ...]:
+    """Read the snapshot, with the server's certificate verified; `header` is a file with the token's."""
     url = f"{source.url}/v1/sys/storage/raft/snapshot"
-    return ("curl", "-sS", "--fail", "--cacert", source.ca_file, "-H", f"@{source.header_file}", url)
-
-
-def python_alone() -> Contender:
-    """The interpreter that does nothing: the least that a start can take."""
-    return Contender(((sys.executable, "-c", "pass"),), {})
+    # HTTP/2, its default, costs both sides more, which would flatter us.
+    return ("curl", "-sS", "--fail", "--http1.1", "--cacert", source.ca_file, "-H", f"@{header}", url)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -24,22 +25,10 @@ from bench.plan import MIB
 #: All upload with the product's defaults, where a peer can be told so: parts of 10 MiB, three at once.
 PART = 10
 AT_ONCE = 3
-#: Parts of rclone's uploads to Google, in MiB, which are of Google's library for Go: no flag changes them.
-GOOGLE_PART = 16
 
 
 class Place(Protocol):
-    """A store. Words and variables are those of rclone, which reads no file."""
-
-    @property
-    def name(self) -> str:
-        """For tables: "MinIO (S3)"."""
-        ...
-
-    @property
-    def pid(self) -> int:
-        """Of the server behind it; 0 where there is none."""
-        ...
+    """A store."""
 
     def target(self) -> Target:
         """As ours is told of it."""
@@ -48,20 +37,6 @@ class Place(Protocol):
     @property
     def credentials(self) -> Mapping[str, str]:
         """Variables with which ours comes to it."""
-        ...
-
-    @property
-    def flags(self) -> tuple[str, ...]:
-        """How uploads go there."""
-        ...
-
-    def path(self, key: str) -> str:
-        """The object, as rclone calls it."""
-        ...
-
-    @property
-    def variables(self) -> Mapping[str, str]:
-        """Where it is, and with which credentials rclone comes to it."""
         ...
 
     def sizes(self) -> dict[str, int]:
@@ -75,20 +50,17 @@ class Place(Protocol):
 
 @dataclass(frozen=True)
 class Bucket:
-    """A bucket of a MinIO over plain HTTP."""
+    """A bucket of a MinIO over TLS. `flags`, `path` and `variables` are for rclone, which reads no file."""
 
     minio: Minio
     bucket: str
-    name: str = "MinIO (S3)"
-
-    @property
-    def pid(self) -> int:
-        return self.minio.process.pid
+    #: MinIO's, or that of a proxy in front of it.
+    url: str
 
     def target(self) -> Target:
         return Target(
             bucket=self.bucket,
-            endpoint=self.minio.url,
+            endpoint=self.url,
             use_path_style=True,
             part_size=PART * MIB,
             concurrency=AT_ONCE,
@@ -96,7 +68,8 @@ class Bucket:
 
     @property
     def credentials(self) -> Mapping[str, str]:
-        return {"AWS_ACCESS_KEY_ID": ROOT.access_key, "AWS_SECRET_ACCESS_KEY": ROOT.secret_key}
+        keys = {"AWS_ACCESS_KEY_ID": ROOT.access_key, "AWS_SECRET_ACCESS_KEY": ROOT.secret_key}
+        return keys | {"AWS_CA_BUNDLE": str(self.minio.ca_file)}
 
     @property
     def flags(self) -> tuple[str, ...]:
@@ -110,8 +83,10 @@ class Bucket:
     def variables(self) -> Mapping[str, str]:
         return {
             "RCLONE_CONFIG": "/dev/null",
+            "RCLONE_CA_CERT": str(self.minio.ca_file),
+            "AWS_CA_BUNDLE": "",  # rclone does not start with one
             "RCLONE_S3_PROVIDER": "Minio",
-            "RCLONE_S3_ENDPOINT": self.minio.url,
+            "RCLONE_S3_ENDPOINT": self.url,
             "RCLONE_S3_ACCESS_KEY_ID": ROOT.access_key,
             "RCLONE_S3_SECRET_ACCESS_KEY": ROOT.secret_key,
         }
@@ -122,6 +97,10 @@ class Bucket:
             each.findtext("s3:Key", "", NAMESPACE): int(each.findtext("s3:Size", "0", NAMESPACE))
             for each in ET.fromstring(listing).findall("s3:Contents", NAMESPACE)
         }
+
+    def end_of(self, key: str) -> bytes:
+        """The last four bytes of an object."""
+        return self.minio.root.ask("GET", f"/{self.bucket}/{key}", headers={"range": "bytes=-4"}).body
 
     def empty(self) -> None:
         for key in self.sizes():
@@ -139,36 +118,13 @@ class GoogleBucket:
     bucket: str
     #: The key of a service account: ours signs its tokens with one, even if nobody checks them.
     key_file: Path
-    name: str = "fake-gcs-server (GCS)"
-
-    @property
-    def pid(self) -> int:
-        return self.gcs.process.pid
 
     def target(self) -> Target:
-        return Target(
-            provider=Provider.GCS, bucket=self.bucket, endpoint=self.gcs.url, part_size=GOOGLE_PART * MIB
-        )
+        return Target(provider=Provider.GCS, bucket=self.bucket, endpoint=self.gcs.url)
 
     @property
     def credentials(self) -> Mapping[str, str]:
         return {"GOOGLE_APPLICATION_CREDENTIALS": str(self.key_file)}
-
-    @property
-    def flags(self) -> tuple[str, ...]:
-        # Neither has parts at once there: the service takes an upload's parts one after the other.
-        return ("--gcs-no-check-bucket",)
-
-    def path(self, key: str) -> str:
-        return f":gcs:{self.bucket}/{key}"
-
-    @property
-    def variables(self) -> Mapping[str, str]:
-        return {
-            "RCLONE_CONFIG": "/dev/null",
-            "RCLONE_GCS_ENDPOINT": f"{self.gcs.url}/storage/v1/",
-            "RCLONE_GCS_ANONYMOUS": "true",
-        }
 
     def sizes(self) -> dict[str, int]:
         return {key: self._size(key) for key in self.gcs.keys_in(self.bucket)}
@@ -183,15 +139,10 @@ class GoogleBucket:
 
 @dataclass(frozen=True)
 class Container:
-    """A container of an Azurite over plain HTTP."""
+    """A container of an Azurite."""
 
     azurite: Azurite
     container: str
-    name: str = "Azurite (Azure)"
-
-    @property
-    def pid(self) -> int:
-        return self.azurite.process.pid
 
     def target(self) -> Target:
         return Target(
@@ -206,23 +157,6 @@ class Container:
     @property
     def credentials(self) -> Mapping[str, str]:
         return {"AZURE_STORAGE_KEY": KEY}
-
-    @property
-    def flags(self) -> tuple[str, ...]:
-        size, count = ("--azureblob-chunk-size", f"{PART}M"), ("--azureblob-upload-concurrency", f"{AT_ONCE}")
-        return (*size, *count, "--azureblob-no-check-container")
-
-    def path(self, key: str) -> str:
-        return f":azureblob:{self.container}/{key}"
-
-    @property
-    def variables(self) -> Mapping[str, str]:
-        return {
-            "RCLONE_CONFIG": "/dev/null",
-            "RCLONE_AZUREBLOB_ENDPOINT": self.azurite.url,
-            "RCLONE_AZUREBLOB_ACCOUNT": ACCOUNT,
-            "RCLONE_AZUREBLOB_KEY": KEY,
-        }
 
     def sizes(self) -> dict[str, int]:
         return {key: self._size(key) for key in self.azurite.root.keys_in(self.container)}
@@ -240,8 +174,6 @@ class Folder:
     """A folder of this machine."""
 
     folder: Path
-    name: str = "a folder"
-    pid: int = 0
 
     def __post_init__(self) -> None:
         """Both contenders want it to be there."""
@@ -254,20 +186,15 @@ class Folder:
     def credentials(self) -> Mapping[str, str]:
         return {}
 
-    @property
-    def flags(self) -> tuple[str, ...]:
-        return ()
-
-    def path(self, key: str) -> str:
-        return str(self.folder / key)
-
-    @property
-    def variables(self) -> Mapping[str, str]:
-        return {"RCLONE_CONFIG": "/dev/null"}
-
     def sizes(self) -> dict[str, int]:
         files = (file for file in self.folder.rglob("*") if file.is_file())
         return {str(file.relative_to(self.folder)): file.stat().st_size for file in files}
+
+    def end_of(self, key: str) -> bytes:
+        """The last four bytes of a file."""
+        with (self.folder / key).open("rb") as file:
+            file.seek(-4, os.SEEK_END)
+            return file.read()
 
     def empty(self) -> None:
         for each in self.folder.iterdir():

@@ -89,17 +89,18 @@ class Requests:
                 self._all.append(request)
         return self._all[since:]
 
-    def wait_for(self, what: str, count: int, since: int, seconds: float) -> list[Request]:
-        """Those that succeeded of that kind, as soon as they are for so many objects.
+    def wait_for(self, what: str, count: int, since: int, seconds: float) -> None:
+        """Wait until there are requests of that kind for so many objects.
 
-        Raises ContenderError when they are not after so many seconds.
+        Any answer counts: a request that its sender gave up is logged as failed, but may have had its effect.
+        Raises ContenderError when there are not after so many seconds.
         """
         deadline = time.monotonic() + seconds
         while True:
-            found = list(succeeded(self.read(since), what))
+            found = [each for each in self.read(since) if each.what == what]
             # The name of an object that is created stands in the body alone.
             if len({each.place for each in found} if not what.startswith("create") else found) >= count:
-                return found
+                return
             if time.monotonic() > deadline:
                 raise ContenderError(
                     f"{what}: {len(found)} of {count} after {seconds:g} s; {in_words(self.read(since))}"

@@ -1,4 +1,4 @@
-"""What programs used while they ran: wall time, processor time, peak memory."""
+"""What programs used while they ran: wall time, CPU time, peak memory."""
 
 from __future__ import annotations
 
@@ -28,8 +28,6 @@ class Usage:
     processor: float
     #: The largest of the programs, not their sum.
     peak: int
-    #: Seconds of processor time that the store's server took meanwhile, where somebody looked.
-    server: float = 0.0
 
 
 def measure(
@@ -99,18 +97,8 @@ def wall(usage: Usage) -> float:
 
 
 def processor(usage: Usage) -> float:
-    """Seconds of processor time."""
+    """Seconds of CPU time."""
     return usage.processor
-
-
-def server(usage: Usage) -> float:
-    """Seconds of processor time of the store's server."""
-    return usage.server
-
-
-def peak(usage: Usage) -> float:
-    """Bytes of memory at the most."""
-    return usage.peak
 
 
 def processors_busy(seconds: float) -> float:

@@ -42,7 +42,7 @@ def start(commands: list[list[str]], log: str) -> list[int]:
 
 
 def wait(pid: int) -> dict[str, Any]:
-    """The exit status, seconds of processor time and peak memory of a program and its children."""
+    """The exit status, seconds of CPU time and peak memory of a program and its children."""
     _, status, usage = os.wait4(pid, 0)
     return {
         "status": os.waitstatus_to_exitcode(status),

@@ -1,0 +1,105 @@
+"""One round of backups: each contender in turn, checked for what it stored, and then the floor."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from bench.contenders import Contender, Source, curl, curl_to_rclone, ours, own_command
+from bench.places import Bucket, Folder
+from bench.stage import KEY, Stage
+from bench.usage.figures import ContenderError, Usage
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.storage.minio import ROOT
+from tests.harness.storage.s3 import signature
+
+FLOOR = Path(__file__).with_name("floor.py")
+
+
+@dataclass(frozen=True)
+class Round:
+    """What each contender used."""
+
+    curl: Usage
+    save: Usage
+    folder: Usage
+    rclone: Usage
+    bucket: Usage
+    #: The floor's CPU seconds, by step.
+    steps: dict[str, float]
+
+    @property
+    def floor(self) -> Usage:
+        """All steps, as if one program had taken them."""
+        return Usage(0, 0.0, sum(self.steps.values()), 0)
+
+
+def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> Round:
+    """Raises ContenderError unless each got a whole snapshot, with at least `data` bytes of entries."""
+    header, folder, bucket = stage.folder / "header", Folder(stage.folder / "backups"), stage.target
+    header.write_text(f"X-Vault-Token: {server.root_token}", encoding="ascii")
+
+    def stored(contender: Contender, place: Bucket | Folder) -> Usage:
+        usage = stage.run(contender)
+        check_whole(str(contender.commands[-1][0]), place.sizes().get(KEY, 0), place.end_of(KEY), data)
+        place.empty()
+        return usage
+
+    nothing = (*curl(source, header), "-o", "/dev/null", "-w", "%{stderr}\n%{size_download}\n")
+    received = stage.run(Contender((nothing,), {}))
+    if int(stage.log.read_text(encoding="utf-8").split()[-1]) < data:
+        raise ContenderError("curl did not receive the whole snapshot")
+    file, kept = folder.folder / KEY, stage.folder / "saved.snap"
+    file.parent.mkdir(parents=True)
+    save = own_command(server, "save", file)
+    # The link keeps the file for the floor.
+    synced = ("sh", "-c", '"$@" && sync "$0" && ln "$0" "$KEPT"', file, *save.commands[0])
+    saved = stored(Contender((synced,), {**save.variables, "KEPT": str(kept)}), folder)
+    steps = {"receiving": received.processor, **_floor(stage, kept)}
+    kept.unlink()
+    return Round(
+        curl=received,
+        save=saved,
+        folder=stored(ours(source, folder, KEY), folder),
+        rclone=stored(curl_to_rclone(source, header, bucket, KEY, stage.rclone), bucket),
+        bucket=stored(ours(source, bucket, KEY), bucket),
+        steps=steps,
+    )
+
+
+def check_whole(who: str, size: int, end: bytes, data: int) -> None:
+    """Raise ContenderError unless a snapshot with `data` random bytes can have this size and this end.
+
+    No two snapshots are the same. But gzip ends with the size of its content, modulo 4 GiB: here that of a
+    tar, which is whole blocks, and a little more than the compressed size.
+    """
+    content = int.from_bytes(end, "little")
+    if size < data or content % 512 or (content - data) % (1 << 32) > data // 8 + (1 << 20):
+        raise ContenderError(f"{who} stored {size:,} bytes, which are not the whole snapshot")
+
+
+def _floor(stage: Stage, file: Path) -> dict[str, float]:
+    bucket = stage.target
+    path, unsigned = f"/{bucket.bucket}/floor", {"x-amz-content-sha256": "UNSIGNED-PAYLOAD"}
+    headers = signature(ROOT, "PUT", urlsplit(bucket.url).netloc, path, "", b"", unsigned)
+    order = {
+        "file": str(file),
+        "url": bucket.url + path,
+        "headers": headers | {"content-length": str(file.stat().st_size)},
+        "ca": str(stage.authority.ca_file),
+    }
+    done = subprocess.run(
+        [sys.executable, "-I", FLOOR],
+        input=json.dumps(order),
+        env={**os.environ, **stage.variables},
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
+    )
+    bucket.empty()
+    return json.loads(done.stdout)
