@@ -35,45 +35,51 @@ markdown_extensions:
 
 nav:
   - Home: README.md
-  - Start in five minutes: docs/first-backup.md
-  - "Emergency: the cluster is gone": docs/disaster-recovery.md
-  - "Emergency: one secret is lost": docs/opening-a-backup.md
-  - Everyday work: docs/everyday.md
-  - How long backups are kept: docs/retention.md
-  - Try a restore: docs/drills.md
-  - Report for an auditor: docs/report.md
-  - On Kubernetes:
-      - Install: docs/kubernetes.md
-      - Operate: docs/kubernetes-operate.md
-      - Reference: docs/kubernetes-reference.md
-      - What the author of a document gets: docs/document-authors.md
-      - Threat model: docs/threat-model.md
-  - On a machine: docs/embedded.md
-  - From a program: docs/python.md
-  - Buckets and rights:
-      - Which stores: docs/stores.md
-      - S3: docs/s3.md
-      - Google Cloud: docs/gcs.md
-      - Azure: docs/azure.md
-      - Options of a target: docs/options.md
-      - Least rights: docs/policies.md
-      - Signed backups: docs/signing.md
-  - Moving from another tool: docs/moving.md
-  - Look it up:
-      - Commands: docs/commands.md
-      - Fields of the documents: docs/fields.md
-      - Errors and exit codes: docs/errors.md
-      - Metrics: docs/metrics.md
-      - Formats: docs/formats.md
-      - Glossary: docs/glossary.md
-      - What stays stable: docs/stability.md
+  - "Emergency: the cluster is gone": docs/how-to/disaster-recovery.md
+  - "Emergency: a secret is lost": docs/how-to/opening-a-backup.md
+  - Start:
+      - The first backup: docs/start/first-backup.md
+      - On Kubernetes: docs/start/kubernetes.md
+      - As a service: docs/start/embedded.md
+  - How to:
+      - Everyday work: docs/how-to/everyday.md
+      - Notifications: docs/how-to/notifications.md
+      - Retention: docs/how-to/retention.md
+      - Archive tiers: docs/how-to/archive-tiers.md
+      - Drills: docs/how-to/drills.md
+      - Browse a backup: docs/how-to/browse.md
+      - The status page: docs/how-to/status-page.md
+      - Report for an auditor: docs/how-to/report.md
+      - Operate on Kubernetes: docs/how-to/kubernetes-operate.md
+      - Before an upgrade: docs/how-to/before-an-upgrade.md
+      - S3: docs/how-to/s3.md
+      - Google Cloud: docs/how-to/gcs.md
+      - Azure: docs/how-to/azure.md
+      - Permissions: docs/how-to/policies.md
+      - Signed backups: docs/how-to/signing.md
+      - From a program: docs/how-to/python.md
+      - Moving from another tool: docs/how-to/moving.md
+  - Reference:
+      - Commands: docs/reference/commands.md
+      - Fields of the documents: docs/reference/fields.md
+      - Options of a target: docs/reference/options.md
+      - Stores: docs/reference/stores.md
+      - Kubernetes: docs/reference/kubernetes-reference.md
+      - What the author of a document gets: docs/reference/document-authors.md
+      - Errors and exit codes: docs/reference/errors.md
+      - Findings: docs/reference/findings.md
+      - Metrics: docs/reference/metrics.md
+      - Formats: docs/reference/formats.md
+      - Glossary: docs/reference/glossary.md
+      - What stays stable: docs/reference/stability.md
       - Release notes: CHANGELOG.md
-  - Understand it:
-      - How it works: docs/how-it-works.md
-      - Architecture: docs/architecture.md
+  - Explanation:
+      - How it works: docs/explanation/how-it-works.md
+      - Architecture: docs/explanation/architecture.md
+      - Threat model: docs/explanation/threat-model.md
+      - What is tested: docs/explanation/tests.md
+      - Benchmarks: docs/explanation/benchmarks.md
       - Decisions: docs/decisions/README.md
-      - What is tested: docs/tests.md
-      - Benchmarks: docs/benchmarks.md
   - Take part:
       - Contributing: CONTRIBUTING.md
       - Code of conduct: CODE_OF_CONDUCT.md

@@ -1,14 +1,13 @@
-"""Takes the picture of the report for an auditor with Chromium: a week of real backups, one of them damaged.
+"""Takes the pictures of the status page and of the report for an auditor with Chromium.
 
 make screenshot
 
-The days are the only thing that is not real: the program runs under a clock that was set back.
+The report is of a week of real backups, one of them damaged, under a clock that was set back. The status page
+shows the made-up clusters of `demo.fleet`.
 """
 
 from __future__ import annotations
 
-import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -16,11 +15,13 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import yaml
+from tests.harness.chromium import chromium
 
+from demo.fleet import clusters, showing
 from demo.picture import IMAGES
 from demo.stage import Stage, stage
 
-SIZE = (1000, 960)
+REPORT_HEIGHT = 1105
 #: Days ago: the first backup, the one that is opened with its keys, and the one that is damaged.
 DAYS, OPENED, DAMAGED = 6, 1, 2
 #: Run the program at a time that the first argument names.
@@ -63,6 +64,7 @@ class Week:
         document = yaml.safe_load(self._document.read_text())
         document["spec"]["backup"] |= {
             "signing": {"secretRef": {"name": "signing"}},
+            "objectives": {"maxAge": "26h", "maxVerifyAge": "2d", "maxDrillAge": "35d"},
             "trustedKeys": [{"publicKey": public}],
         }
         self._document.write_text(yaml.safe_dump(document))
@@ -86,26 +88,17 @@ class Week:
         return self.run(-0.2, "report", *config, "--since", f"{DAYS + 1}d", "--output", "html")
 
 
-def photograph(page: Path, picture: Path) -> None:
-    """Save what Chromium shows of a page; raises SystemExit where there is none."""
-    browser = shutil.which("chromium") or shutil.which("chromium-browser")
-    if browser is None:
-        raise SystemExit("make screenshot needs chromium on the PATH")
-    with tempfile.TemporaryDirectory() as profile:
-        command = [browser, "--headless", "--disable-gpu", "--disable-quic", "--no-first-run"]
-        command += ["--disable-background-networking", "--disable-component-update", "--disable-sync"]
-        command += ["--hide-scrollbars", f"--user-data-dir={profile}", f"--screenshot={picture}"]
-        command += ["--no-sandbox"] if os.geteuid() == 0 else []  # it does not start as root otherwise
-        command += ["--window-size={},{}".format(*SIZE), page.as_uri()]
-        subprocess.run(command, check=True, capture_output=True, timeout=60)
-
-
 def main() -> None:
-    """Make the report, and take its picture."""
-    with tempfile.TemporaryDirectory() as folder, stage(Path(folder)) as place:
+    """Take both pictures."""
+    with chromium() as tab, tempfile.TemporaryDirectory() as folder:
+        with showing(clusters()) as (url, _):
+            tab.open(url)
+            tab.photograph(IMAGES / "status.png")
         page = Path(folder) / "report.html"
-        page.write_text(place.public(Week(place).report()), encoding="utf-8")
-        photograph(page, IMAGES / "report.png")
+        with stage(Path(folder)) as place:
+            page.write_text(place.public(Week(place).report()), encoding="utf-8")
+        tab.open(page.as_uri())
+        tab.photograph(IMAGES / "report.png", most=REPORT_HEIGHT)
 
 
 if __name__ == "__main__":

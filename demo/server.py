@@ -60,34 +60,34 @@ class RealServer:
     """OpenBao itself: one node with Raft storage and TLS."""
 
     def __init__(self, folder: Path) -> None:
-        self._cluster = RaftCluster(folder / "server", program(OPENBAO))
-        self.name = f"OpenBao {self._cluster.program.version}, with TLS and Raft storage"
+        self.cluster = RaftCluster(folder / "server", program(OPENBAO))
+        self.name = f"OpenBao {self.cluster.program.version}, with TLS and Raft storage"
 
     def start(self) -> None:
-        self._cluster.start()
+        self.cluster.start()
 
     def crash(self) -> None:
-        self._cluster.kill(self._cluster.nodes[0])
+        self.cluster.kill(self.cluster.nodes[0])
 
     def recover(self) -> None:
-        self._cluster.revive(self._cluster.nodes[0])
+        self.cluster.revive(self.cluster.nodes[0])
 
     def end(self) -> None:
-        self._cluster.stop()
+        self.cluster.stop()
 
     def write(self, greeting: str) -> None:
-        self._cluster.write_secret("demo", {"greeting": greeting})
+        self.cluster.write_secret("demo", {"greeting": greeting})
 
     def read(self) -> str:
-        return (self._cluster.read_secret("demo") or {}).get("greeting", "(none)")
+        return (self.cluster.read_secret("demo") or {}).get("greeting", "(none)")
 
     @property
     def connection(self) -> dict[str, object]:
-        return {"addresses": list(self._cluster.addresses), "caFile": str(self._cluster.ca_file)}
+        return {"addresses": list(self.cluster.addresses), "caFile": str(self.cluster.ca_file)}
 
     @property
     def token(self) -> str:
-        return self._cluster.root_token
+        return self.cluster.root_token
 
 
 class OfflineServer:

@@ -55,7 +55,7 @@ spec:
       server:
         binary: /usr/local/bin/bao  # default: bao or vault on the PATH
         image: openbao/openbao:2.7.2  # on Kubernetes, in place of binary: an image with bao or vault
-        seccompProfile: bao-backup-drill.json  # default bao-backup-drill.json: the nodes' profile; docs/drills.md
+        seccompProfile: bao-backup-drill.json  # default bao-backup-drill.json: the nodes' profile; docs/how-to/drills.md
         resources: {limits: {memory: 4Gi}}  # default: 2 processors, 2 GiB
       unseal: {secretRef: {name: vault-unseal}}  # default: none; the drill ends when the backup is loaded
       canaries: [{path: secret/canary}]  # default: none
@@ -63,21 +63,24 @@ spec:
       validDays: 30               # default 30: after that the condition is false
     prune:                        # default: each backup applies the retention itself (BackupsPruned)
       schedule: "0 6 * * *"       # required: in the form of the backups' schedule
-      credentialsSecretRef: {name: minio-prune}  # required: credentials that may delete; docs/policies.md
-    copy:                         # default: there is no second place (BackupsCopied)
+      credentialsSecretRef: {name: minio-prune}  # required: credentials that may delete; docs/how-to/policies.md
+    copy:                         # default: there is no secondary target (BackupsCopied)
       schedule: "30 * * * *"      # required: in the form of the backups' schedule; it copies what is missing there
-      maxAge: 48h                 # default: all; set it if the second place deletes by a policy of its own
+      maxAge: 48h                 # default: all; set it if the secondary target deletes by a policy of its own
       target:                     # with the fields of the target below; pathPrefix is the same
         bucket: bao-backups-elsewhere
         credentialsSecretRef: {name: elsewhere}
     inventoryDropPercent: 50      # default 50: warn if a mount lost more of its entries, and drop no older backup
+    # How old the last backup, scrub and drill may become. Default: by their schedules (docs/reference/findings.md).
+    objectives: {maxAge: 26h, maxVerifyAge: 8d, maxDrillAge: 35d}
+    notify: [team-a]              # default: the default receivers of the manager (docs/how-to/notifications.md)
     historyLimit: 3               # default 3: keep the logs of so many ended runs
     target:
       provider: s3                # default s3: or gcs, azure, file
       endpoint: https://minio.example.com  # default: the provider's own
       bucket: bao-backups         # required, unless the provider is file; it is never created
       pathPrefix: raft            # default: none; keys are <pathPrefix>/<namespace>/<name>/...
-      credentialsSecretRef: {name: minio}  # secrets/minio/accessKeyId, secretAccessKey; default: docs/s3.md
+      credentialsSecretRef: {name: minio}  # secrets/minio/accessKeyId, secretAccessKey; default: docs/how-to/s3.md
       region: eu-central-1        # default us-east-1: of the bucket
       usePathStyle: true          # default false: true puts the bucket into the path of URLs, as MinIO often needs it
       insecureSkipVerify: false   # default false: true does not verify the store's certificate
@@ -99,7 +102,7 @@ spec:
       s3:
         sse: "aws:kms"            # default: the bucket's own; AES256, aws:kms or aws:kms:dsse
         kmsKeyId: alias/backups   # default: the account's; only with aws:kms or aws:kms:dsse
-        checksum: SHA256          # default: none but the signature's; or CRC64NVME (docs/s3.md)
+        checksum: SHA256          # default: none but the signature's; or CRC64NVME (docs/how-to/s3.md)
         stsEndpoint: https://sts.example.com  # default: the endpoint's own, else Amazon's; for roleArn
         objectLock: false         # default false: true if the bucket locks objects: a refused delete is expected
     retention:                    # default: everything is kept; retentionPolicy is the same
@@ -148,7 +151,7 @@ spec:
       azure:
         storageAccount: example   # required with azure
         container: bao            # default: the bucket's name
-      credentialsSecretRef: {name: azure}  # secrets/azure/accountKey or connectionString; more: docs/azure.md
+      credentialsSecretRef: {name: azure}  # secrets/azure/accountKey or connectionString; more: docs/how-to/azure.md
     auth:
       method: jwt
       role: backup                # required with jwt and kubernetes
@@ -171,7 +174,7 @@ spec:
       provider: gcs
       bucket: bao-backups
       gcs:
-        project: example          # accepted; nothing needs it. Identities: docs/gcs.md
+        project: example          # accepted; nothing needs it. Identities: docs/how-to/gcs.md
         kmsKeyName: projects/example/locations/eu/keyRings/backups/cryptoKeys/bao  # default: the bucket's
       workloadIdentity:           # the cloud's identity for the run's pod
         serviceAccountAnnotations: {iam.gke.io/gcp-service-account: backup@example.iam.gserviceaccount.com}

@@ -1,6 +1,6 @@
 # What an OpenBaoRestore may say, each field with its default and meaning. A document is one restore: it is
 # carried out once, and never changes. What you need is short: the first one. The page that tells what to do
-# before and after it is docs/disaster-recovery.md.
+# before and after it is docs/how-to/disaster-recovery.md.
 
 # --- 1. the least: the newest good backup of a cluster, by the login of its document -----------------
 apiVersion: openbao.org/v1alpha1

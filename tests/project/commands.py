@@ -1,24 +1,26 @@
-"""Generates the site's page of all commands and their options from the program itself."""
+"""Generates the page of all commands and their options from the program itself."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 import click
+from tests.project.tree import ROOT
 
 from bao_backup.cli.program import COMMANDS, NAME, program
 
+PAGE = ROOT / "docs/reference/commands.md"
 HEAD = """\
 # Commands
 
-Every command with its options, as `bao-backup COMMAND --help` prints them. [Everyday work](everyday.md)
-explains what they have in common.
+Every command with its options, as `bao-backup COMMAND --help` prints them. The page is generated.
+[Everyday work](../how-to/everyday.md) explains what they have in common.
 """
 
 
 def page() -> str:
     """The whole page."""
-    context = click.Context(program, info_name=NAME, **program.context_settings)
+    context = click.Context(program, info_name=NAME, terminal_width=80, **program.context_settings)
     parts = [HEAD]
     for name in COMMANDS:
         command = program.get_command(context, name)
@@ -36,3 +38,7 @@ def sections(command: click.Command, context: click.Context) -> Iterator[str]:
             inner = command.get_command(context, name)
             assert inner is not None
             yield from sections(inner, click.Context(inner, info_name=name, parent=context))
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page(), encoding="utf-8")

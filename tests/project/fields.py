@@ -1,6 +1,6 @@
 """Writes the page of all fields from the structs that read documents, so that page, reader and CRD agree.
 
-python -m tests.project.fields    rewrite docs/fields.md (make manifests)
+python -m tests.project.fields    rewrite docs/reference/fields.md (make manifests)
 """
 
 from __future__ import annotations
@@ -15,17 +15,31 @@ from bao_backup.core.documents.cluster import ClusterSpec
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.values import Value
 
-PAGE = Path(__file__).parents[2] / "docs" / "fields.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/fields.md"
 HEAD = """\
 # Fields of the documents
 
 Every field that bao-backup reads, with the values that it accepts. The page is generated from the code:
 change nothing here.
 
-- [examples/clusters.yaml](examples/clusters.yaml) and [examples/restores.yaml](examples/restores.yaml) show
+- [clusters.yaml](../examples/clusters.yaml) and [restores.yaml](../examples/restores.yaml) show
   the fields in use.
 - [options.md](options.md) explains the options of a target.
 - [document-authors.md](document-authors.md) says which fields need the installer's permission on Kubernetes.
+
+| value | is written as |
+|---|---|
+| duration | `90s`, `1h30m`, `30d`, `2w`. `m` means minutes |
+| size | bytes, `10MB` (10,000,000), or `10MiB` and `10Mi` (10,485,760) |
+| time | `2026-11-22T02:00:00Z`, or `2026-11-22T02-00-00Z` as in a backup's key |
+| choice | as listed, in lower or upper case, or capitalised: `s3`, `S3` |
+
+The existing OpenBao operator knows no days, units or other cases. With its CRD, write `720h`, bytes and `s3`.
+
+A file may hold what `kubectl get` prints, also a `List`. Unknown fields in `spec.backup` and
+`spec.connection` are errors. Elsewhere they may be another operator's, so only a near miss (`spec.pause`)
+gives a warning. So do a `maxAge` shorter than the schedule's period, and in a file an octal number
+(`010` is 8). Commands print warnings. Managers put them into the condition `DocumentValid`, or their log.
 """
 COLUMNS = "| field | value | meaning and rules |\n|---|---|---|\n"
 PARTS: dict[str, tuple[type[Value], str]] = {
@@ -79,7 +93,8 @@ def rows(schema: Schema, path: str = "", *, explained: Sequence[str] = ()) -> It
             yield row(place, "object", inner["description"], [*own, *texts])
             yield from rows(inner, place, explained=explained or ("target",))
             continue
-        texts = [*(rule["message"] for rule in inner.get("x-kubernetes-validations", ())), *texts]
+        # Further rules of a text only say its first one more precisely.
+        texts = [*(rule["message"] for rule in inner.get("x-kubernetes-validations", ())[:1]), *texts]
         required = ["required"] if name in schema.get("required", ()) else []
         default = [f"default `{json.dumps(inner['default'])}`"] if inner.get("default") else []
         value = ", ".join([value_of(inner), *default, *required])
@@ -95,8 +110,11 @@ def row(path: str, value: str, meaning: str, rules: list[str]) -> str:
 def value_of(schema: Schema) -> str:
     """The type, with its bounds."""
     if "enum" in schema:
-        return ", ".join(f"`{each}`" for each in schema["enum"])
-    if schema.get("format") == "date-time":
+        first = {each.lower(): each for each in reversed(schema["enum"])}
+        return ", ".join(f"`{each}`" for each in schema["enum"] if first[each.lower()] == each)
+    if schema.get("x-kubernetes-int-or-string"):
+        return f"size, {schema['minimum']} to {schema['maximum']}"
+    if "anyOf" in schema:
         return "time"
     if "maximum" in schema:
         return f"{schema['minimum']} to {schema['maximum']}"

@@ -1,6 +1,6 @@
 """Writes the page of all metrics from the code that serves them.
 
-python -m tests.project.metrics    rewrite docs/metrics.md (make manifests)
+python -m tests.project.metrics    rewrite docs/reference/metrics.md (make manifests)
 """
 
 from __future__ import annotations
@@ -8,9 +8,9 @@ from __future__ import annotations
 import yaml
 from tests.project.tree import ROOT
 
-from bao_backup.managers.metrics import COUNTERS, GAUGES, LABELS, READY
+from bao_backup.managers.metrics import COUNTERS, FINDINGS, GAUGES, HEALTH_GAUGES, MANAGER_FINDING, READY
 
-PAGE = ROOT / "docs" / "metrics.md"
+PAGE = ROOT / "docs/reference/metrics.md"
 ALERTS = ROOT / "deploy" / "chart" / "files" / "alerts.yaml"
 HEAD = f"""\
 # Metrics
@@ -18,43 +18,50 @@ HEAD = f"""\
 Managers serve these metrics for Prometheus at `/metrics` on port 9180. The page is generated from the code:
 change nothing here.
 
-[alerts.yaml](../deploy/chart/files/alerts.yaml) is a rules file for Prometheus, and
-[dashboard.json](../deploy/chart/files/dashboard.json) a dashboard for Grafana. The chart installs them with
-`metrics.alerts` and `metrics.dashboard`.
+[alerts.yaml](../../deploy/chart/files/alerts.yaml) is a rules file for Prometheus, and
+[dashboard.json](../../deploy/chart/files/dashboard.json) a dashboard for Grafana. The chart installs them
+with `metrics.alerts` and `metrics.dashboard`.
 
 ![The dashboard: a table of three clusters, one of which was never backed up, and graphs of age, failures, \
-size and duration](images/dashboard.png)
+size and duration](../images/dashboard.png)
 
-The figures are real: a manager with three documents, and a backup every five minutes. The login of `test`
-never worked, and that of `staging` was revoked at 18:50. The picture is drawn with Grafana's own
-components, without a Grafana server.
+The picture shows the main panels with a real manager's figures. The dashboard also has each cluster's health,
+and a table of the findings.
 
-@ALERTS@
+## Series
 
-Each metric has the labels {" and ".join(f"`{label}`" for label in LABELS)}: those of the cluster, also for
-restores. Only `{READY}` has none. It is 1 while `/readyz` answers 200.
+Each metric has the labels `namespace` and `name`: those of the cluster, also for restores. `{READY}`
+and `{MANAGER_FINDING}` do not; the first is 1 while `/readyz` answers 200. The series of a finding
+also has `code`, `severity` and `subject`.
 
 Counters begin at 0 when a manager on Kubernetes starts. `bao-backup serve` keeps its counters, and counts no
 restores.
 
 """
+ABOUT_ALERTS = """
+## Alerts
+
+Alerts follow the manager's [findings](findings.md), and have their severity. They hold no limit of
+their own: the schedule or `spec.backup.objectives` decides when a backup is overdue. On Kubernetes, add
+`--kubernetes` to `status` and `trigger`.
+"""
 
 
-def alerts() -> str:
-    """A table of the alerts."""
+def runbooks() -> str:
+    """A section for each alert, from its description."""
     (group,) = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"]
-    rows = [
-        f"| `{rule['alert']}` | {rule['labels']['severity']} | `{rule['expr']}` |" for rule in group["rules"]
-    ]
-    return "\n".join(["| alert | severity | raised while |", "|---|---|---|", *rows])
+    return "".join(
+        f"\n### {rule['alert']}\n\n{rule['annotations']['description']}\n" for rule in group["rules"]
+    )
 
 
 def page() -> str:
     """The whole page."""
-    rows = [f"| `{name}` | gauge | {words} |" for name, (words, _) in GAUGES.items()]
+    rows = [f"| `{name}` | gauge | {words} |" for name, words in FINDINGS.items()]
+    rows += [f"| `{name}` | gauge | {words} |" for name, (words, _) in (HEALTH_GAUGES | GAUGES).items()]
     rows += [f"| `{name}` | counter | {words} |" for name, (words, _) in COUNTERS.items()]
-    return HEAD.replace("@ALERTS@", alerts()) + "\n".join(
-        ["| metric | kind | meaning |", "|---|---|---|", *rows, ""]
+    return (
+        HEAD + "\n".join(["| metric | kind | meaning |", "|---|---|---|", *rows, ABOUT_ALERTS]) + runbooks()
     )
 
 

@@ -17,15 +17,12 @@ from pathlib import Path
 import yaml
 from tests.harness import build
 from tests.harness.errors import HarnessError
-from tests.project.commands import page as commands_page
 from tests.project.tree import ROOT
 
 CONFIGURATION = ROOT / "mkdocs.yml"
 #: Pages at the root that the site has; each folder comes whole.
 PAGES = ("README.md", "CONTRIBUTING.md", "SECURITY.md", "CODE_OF_CONDUCT.md", "CHANGELOG.md")
 FOLDERS = ("docs", "changes")
-#: What is made for the site alone: `--help` has the same.
-MADE = {"docs/commands.md": commands_page}
 LINK = re.compile(r"\]\((?!https?://|mailto:|#)([^)\s#]+)")
 #: Loads the builder from its own folder, apart from the project's packages.
 PROGRAM = "import sys; sys.path.insert(0, sys.argv.pop(1)); from zensical.main import cli; cli()"
@@ -48,8 +45,6 @@ def gather(place: Path) -> None:
         copy = place / file.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(file, copy)
-    for name, make in MADE.items():
-        (place / name).write_text(make(), encoding="utf-8")
 
 
 def build_site(folder: Path) -> Path:

@@ -10,11 +10,19 @@ from pathlib import Path
 from tests.project.tree import ROOT
 
 TESTS = """
-import time
-
 def test_quick(): pass
 
-def test_slow(): time.sleep(0.3)
+def test_slow(): pass
+"""
+#: On a busy machine any test can be slow, so the durations are set.
+DURATIONS = """
+import pytest
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    report.duration = 0.1 if item.name == "test_slow" else 0.01
+    return report
 """
 
 
@@ -29,6 +37,7 @@ def run(folder: Path, *options: str) -> str:
 def test_a_slow_test_is_left_out_the_next_time(tmp_path: Path) -> None:
     """The first run learns. Without the option, every test runs."""
     (tmp_path / "test_a.py").write_text(TESTS, encoding="utf-8")
+    (tmp_path / "conftest.py").write_text(DURATIONS, encoding="utf-8")
     (tmp_path / "pytest.ini").write_text("[pytest]\n", encoding="utf-8")
     quick = ("--faster-than", "0.2")
     assert run(tmp_path, *quick).startswith("2 passed")

@@ -6,7 +6,6 @@ import re
 import subprocess
 import sys
 import tomllib
-from pathlib import Path
 
 import pytest
 from tests.project.tree import ROOT
@@ -31,11 +30,11 @@ def faults(text: str) -> list[str]:
     return [fault for fault, is_so in found.items() if is_so]
 
 
-@pytest.mark.parametrize("path", FRAGMENTS, ids=lambda path: path.name)
-def test_a_fragment_is_well_named_and_written(path: Path) -> None:
+def test_fragments_are_well_named_and_written() -> None:
     """Its name gives the kind of change; the release notes contain its text unchanged."""
-    assert NAME.fullmatch(path.name)
-    assert faults(path.read_text(encoding="utf-8")) == []
+    for path in FRAGMENTS:
+        assert NAME.fullmatch(path.name)
+        assert faults(path.read_text(encoding="utf-8")) == [], path.name
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ def test_schemes_differ() -> None:
 
 def test_the_page_of_options_follows_the_records() -> None:
     """Its table has a dash for each option that a provider lacks, and for no provider that has it."""
-    page = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/reference/options.md").read_text(encoding="utf-8")
     table = page.partition("| field | S3 | Google Cloud | Azure | folder |\n")[2].partition("\n\n")[0]
     rows = [line.strip("| ").split(" | ") for line in table.splitlines()]
     columns = (Provider.S3, Provider.GCS, Provider.AZURE, Provider.FILE)

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 import pytest
 import yaml
-from tests.project.site import CONFIGURATION, MADE, PAGES, build_site
+from tests.project.site import CONFIGURATION, PAGES, build_site
 from tests.project.tree import ROOT
 
 from bao_backup.cli.program import COMMANDS
@@ -85,7 +85,7 @@ def test_every_command_is_explained_and_found(site: Mapping[Path, Read]) -> None
     """The page of commands has each, and the search finds it."""
     [(page, read)] = [(page, read) for page, read in site.items() if page.name == "commands.html"]
     assert set(COMMANDS) <= read.ids
-    index = json.loads((page.parents[1] / "search.json").read_text(encoding="utf-8"))
+    index = json.loads((page.parents[2] / "search.json").read_text(encoding="utf-8"))
     assert any("root-token" in json.dumps(entry) for entry in index["items"])
 
 
@@ -103,4 +103,4 @@ def test_every_page_is_in_the_navigation() -> None:
     written = {path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
     written = {name for name in written if not name.startswith(DECISIONS)} | {f"{DECISIONS}/README.md"}
     listed = list(in_navigation(yaml.safe_load(CONFIGURATION.read_text(encoding="utf-8"))["nav"]))
-    assert sorted(listed) == sorted(written | set(PAGES) | set(MADE))
+    assert sorted(listed) == sorted(written | set(PAGES))

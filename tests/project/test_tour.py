@@ -27,7 +27,7 @@ def is_there(name: str) -> bool:
     return any(next(folder.rglob(name), None) for folder in (PACKAGE, ROOT / "tests"))
 
 
-@pytest.mark.parametrize("page", ["CONTRIBUTING.md", "docs/architecture.md"])
+@pytest.mark.parametrize("page", ["CONTRIBUTING.md", "docs/explanation/architecture.md"])
 def test_every_path_is_there(page: str) -> None:
     """A tour that leads to a wall is worse than none."""
     paths = named(page)
@@ -37,7 +37,7 @@ def test_every_path_is_there(page: str) -> None:
 
 def test_every_test_on_the_page_of_the_promises_is_there() -> None:
     """A promise without its test would be unproven."""
-    text = (ROOT / "docs" / "tests.md").read_text(encoding="utf-8")
+    text = (ROOT / "docs/explanation/tests.md").read_text(encoding="utf-8")
     named = set(re.findall(r"`((?:\w+/)+\w+)(?:\.py)?`", text))
     assert len(named) > 100
     assert sorted(name for name in named if not _is_test(name)) == []
@@ -50,7 +50,9 @@ def _is_test(name: str) -> bool:
 
 def test_the_page_of_the_architecture_draws_every_package() -> None:
     """Layers, and the packages of core, flows and adapters: a new one has its place in a drawing."""
-    drawings = "".join((ROOT / "docs" / "architecture.md").read_text(encoding="utf-8").split("```")[1::2])
+    drawings = "".join(
+        (ROOT / "docs/explanation/architecture.md").read_text(encoding="utf-8").split("```")[1::2]
+    )
     package = ROOT / "src" / "bao_backup"
     folders = {
         file.parent

@@ -20,6 +20,7 @@ REASONS: dict[str, frozenset[str]] = {
         {
             *("CachedCluster", "CachedRestore", "ClusterRow", "_Cluster", "_MemoryRestore"),
             *("Observed", "ObservedRestore", "ClusterView", "SeenRestore", "ClusterFigures"),
+            "KnownCluster",
         }
     ),
     "one run in the status and in the settings, two formats that change apart (decision 27)": frozenset(
@@ -27,7 +28,13 @@ REASONS: dict[str, frozenset[str]] = {
     ),
     "formats with readers of their own: receipts, results, status, output": frozenset(
         {"Receipt", "Result", "CompletedRestore", "SuccessfulBackup", "VerifiedBackup"}
+        | {"DrillResult", "DrilledBackup"}
     ),
+    "the public API keeps its names and types when the program's own change": frozenset(
+        {"Keys", "KeySource"}
+    ),
+    "a webhook's JSON keeps its fields, also for a finding that is over": frozenset({"Finding", "Notice"}),
+    "a hold ends, and its release is a record that stays": frozenset({"Hold", "Release"}),
     "retention as a document says it, with bounds and defaults, and as the plan needs it": frozenset(
         {"ClassPolicy", "RetentionPolicy", "ClassRetention", "RetentionSpec"}
     ),
@@ -41,6 +48,7 @@ REASONS: dict[str, frozenset[str]] = {
         {"BackupSpec", "BackupStatus"}
     ),
     "specs of these two kinds": frozenset({"BackupSpec", "RestoreSpec"}),
+    "the existing operator repeats options of a target below s3": frozenset({"Target", "S3Options"}),
     "metadata as any object of Kubernetes has it, and as documents are read": frozenset(
         {"ObjectMetadata", "Metadata"}
     ),
@@ -53,6 +61,9 @@ REASONS: dict[str, frozenset[str]] = {
         {"Proposal", "ProvenBackup"}
     ),
     "another program's JSON, and our own in receipts": frozenset({"RaftMeta", "SnapshotMeta"}),
+    "a secret's metadata as its engine stores it, and as the API returns it": frozenset(
+        {"SecretMetadata", "ServerMetadata"}
+    ),
     "faults of two ports, whose methods have different names": frozenset({"BaoFault", "Fault"}),
 }
 

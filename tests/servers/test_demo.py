@@ -16,16 +16,23 @@ pytestmark = pytest.mark.servers
 
 
 def test_the_demo() -> None:
-    """On a real OpenBao: backups by schedule, a crash that is recovered from, and the secret comes back."""
+    """On a real OpenBao: backups by schedule, a crash that is survived, and what was lost comes back."""
     done = subprocess.run(
-        [sys.executable, "-m", "demo"], cwd=ROOT, capture_output=True, text=True, check=False, timeout=300
+        [sys.executable, "-m", "demo"], cwd=ROOT, capture_output=True, text=True, check=False, timeout=840
     )
     assert done.returncode == 0, done.stdout + done.stderr
     told = " ".join(done.stdout.split())
     assert "starting OpenBao" in told
+    assert "its status page: http://127.0.0.1:" in told
     assert "the run failed" in told
+    assert "BackupFailing of default/demo" in told.partition("the server is started again")[0]
+    assert "RESOLVED BackupFailing of default/demo" in told.partition("the server is started again")[2]
     assert "the secret is 'overwritten by mistake'" in told
     assert "the secret is 'hello from OpenBao' again" in told
+    assert "vanished apps/billing/db" in told
+    assert "vanished sys/policies/acl/billing" in told
+    assert "only on server apps/billing/webhook" in told
+    assert "the folder and the policy are back, and the newer secret is still there" in told
 
 
 def test_a_session_is_recorded(tmp_path: Path) -> None:
