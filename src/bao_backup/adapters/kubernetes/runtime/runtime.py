@@ -91,6 +91,8 @@ class KubernetesRuntime:
         self._changed = changed
         self._gone = gone
         self._limit = ConcurrencyLimit(most_runs)
+        #: clusters whose status is being written: the limit knows it, and the cache not yet
+        self._writing: set[str] = set()
         self.cache = ObjectCache(changed, self._cluster_gone, options.allowlist.plain_http)
         self.runs = JobRuns(api, self.cache, clock)
         self.writes = ClusterWrites(api, self.cache, clock)
@@ -106,16 +108,21 @@ class KubernetesRuntime:
     async def begin(self, namespaces: Sequence[str]) -> dict[str, KubernetesError]:
         """List everything, as `relist`; runs under way count, and waiting clusters keep their order."""
         refused = await self.cache.relist(self._api, namespaces)
-        waiting: list[tuple[datetime, str, BackupStatus]] = []
+        waiting: list[tuple[datetime, str]] = []
         for cached in self.cache.clusters.values():
             status = cached.read_status()
             if status.attempt is not None and status.attempt.under_way:
-                self._limit.running.add(cached.uid)
+                self._count_stored(cached.uid)
             elif status.waiting is not None:
-                waiting.append((status.waiting.slot, cached.uid, status))
-        for _, uid, status in sorted(waiting, key=lambda each: each[:2]):
-            self._limit.update(uid, status)
+                waiting.append((status.waiting.slot, cached.uid))
+        for _, uid in sorted(waiting):
+            self._count_stored(uid)
         return refused
+
+    def _count_stored(self, uid: str) -> None:
+        cached = self.cache.clusters.get(uid)
+        if cached is not None and uid not in self._writing:
+            self._limit.see(uid, cached.read_status())
 
     def start_waiting(self) -> None:
         """Have the clusters reconciled whose turn has come within the limit on runs."""
@@ -126,6 +133,7 @@ class KubernetesRuntime:
 
     async def observe(self, uid: str) -> tuple[Observed, str]:
         cached = self.cache.cluster(uid)
+        self._count_stored(uid)  # a write may have succeeded without an answer
         document, problems = self.read_document(cached)
         jobs = [job for job in self.cache.jobs.of(cached.namespace, cached.name) if not is_forgotten(job)]
         runs = [await self.runs.of(job, uid) for job in jobs if backs_up(job)]
@@ -164,12 +172,12 @@ class KubernetesRuntime:
         if uid not in self.cache.clusters or version != cached.version or not self._limit.update(uid, status):
             return False
         try:
-            await self.writes.status(cached, status, lock, self.ready_of(cached, status)[0])
+            await self._write(cached, status, lock)
         except KubernetesMissingError:
             self.writes.forget(uid)
             return False
         except KubernetesError as error:
-            self._limit.update(uid, cached.read_status())
+            self._count_stored(uid)
             if not isinstance(error, KubernetesConflictError):
                 first = uid not in self.refusals
                 self.refusals.refused(uid, error)
@@ -183,6 +191,13 @@ class KubernetesRuntime:
         self.refusals.written(uid)
         self.start_waiting()
         return True
+
+    async def _write(self, cached: CachedCluster, status: BackupStatus, lock: OperationLock | None) -> None:
+        self._writing.add(cached.uid)
+        try:
+            await self.writes.status(cached, status, lock, self.ready_of(cached, status)[0])
+        finally:
+            self._writing.discard(cached.uid)
 
     async def start(self, uid: str, run: StartRun) -> None:
         cached = self.cache.cluster(uid)

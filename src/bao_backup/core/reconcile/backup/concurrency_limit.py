@@ -39,10 +39,15 @@ class ConcurrencyLimit:
 
         Returns False, and changes nothing, where the status has a new attempt and the limit is reached.
         """
+        if status.attempt is not None and status.attempt.under_way and not self.admits(uid):
+            return False
+        self.see(uid, status)
+        return True
+
+    def see(self, uid: str, status: BackupStatus) -> None:
+        """Count the cluster as its stored status says, even beyond the limit."""
         attempt, waiting = status.attempt, status.waiting
         if attempt is not None and attempt.under_way:
-            if not self.admits(uid):
-                return False
             self.running.add(uid)
         else:
             self.running.discard(uid)
@@ -50,7 +55,6 @@ class ConcurrencyLimit:
             self._queue.setdefault(uid, None)
         else:
             self._queue.pop(uid, None)
-        return True
 
     def remove(self, uid: str) -> None:
         """The cluster does not exist any more."""
