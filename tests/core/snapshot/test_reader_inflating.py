@@ -10,7 +10,7 @@ import pytest
 from tests.core.snapshot.archives import END, MOUNT, parts, prove, state_of, tar_of
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.reader import GZIP, OUTPUT_LIMIT, STEP, UNCOMPRESSED
+from bao_backup.core.snapshot.reader import GZIP, STEP, UNCOMPRESSED
 
 TAR = tar_of(parts().items()) + END
 HEADER = b"\x1f\x8b\x08\0\0\0\0\0\0\xff"
@@ -93,11 +93,11 @@ def test_header_fields():
 
 
 @pytest.mark.parametrize("first", [0, 6])
-@pytest.mark.parametrize("size", [STEP, OUTPUT_LIMIT, 3 * OUTPUT_LIMIT])
+@pytest.mark.parametrize("size", [STEP, 2 * STEP, 6 * STEP])
 def test_more_output_than_fits(first, size):
     """Nothing is lost where one input unpacks to several outputs, also after a stored beginning."""
     tar = tar_of(parts(state_of([(MOUNT + b"a", bytes(size))])).items()) + END
-    tar += bytes(-len(tar) % OUTPUT_LIMIT)
+    tar += bytes(-len(tar) % (2 * STEP))
     begun, rest = zlib.compressobj(first, zlib.DEFLATED, -15), zlib.compressobj(6, zlib.DEFLATED, -15)
     blocks = begun.compress(tar[:9]) + begun.flush(zlib.Z_SYNC_FLUSH) + rest.compress(tar[9:]) + rest.flush()
     assert prove(HEADER + blocks + packed(tar)[-8:]).inventory.entries == 1

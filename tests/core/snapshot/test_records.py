@@ -16,7 +16,7 @@ from tests.core.snapshot.archives import GENUINE, MOUNT, archive_of, cut, parts,
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.record_format import KEY_LIMIT, RECORD_LIMIT
-from bao_backup.core.snapshot.records import Record, RecordParser, read_records
+from bao_backup.core.snapshot.records import SMALL, Record, RecordParser, read_records
 from bao_backup.core.snapshot.writer import build_archive, varint
 
 MIB = 1 << 20
@@ -26,7 +26,8 @@ ENCRYPTED = b"\0\0\0\1\2" + bytes(28)
 def record(key: bytes, value: bytes) -> Record:
     """The expected record, computed independently."""
     encrypted = len(value) >= 33 and value[0] == 0 and value[4] in (1, 2)
-    return Record(key, len(value), hashlib.blake2b(value, digest_size=16).digest(), encrypted)
+    digest = value if len(value) <= SMALL else hashlib.blake2b(value, digest_size=16).digest()
+    return Record(key, len(value), digest, encrypted)
 
 
 def parse(state: bytes, sizes: Iterable[int] = ()) -> list[Record]:
@@ -250,3 +251,11 @@ def test_memory_does_not_grow_with_records_that_are_all_the_same() -> None:
     finally:
         tracemalloc.stop()
     assert peak < 16 * MIB, f"{peak:,}"
+
+
+@pytest.mark.parametrize("size", [SMALL - 1, SMALL, SMALL + 1])
+def test_values_around_the_size_that_is_hashed(size):
+    """The last byte counts, and the pieces do not."""
+    value = random.Random(size).randbytes(size - 1)
+    one, other = (state_of({b"a": value + end}.items()) for end in (b"1", b"2"))
+    assert parse(one) == parse(one, [70_000] * 7) != parse(other)

@@ -29,9 +29,8 @@ GZIP_MAGIC = b"\x1f\x8b"
 GZIP = 31
 #: For callers that keep what one piece unpacks to, or that need only the beginning.
 INPUT_SIZE = 32 << 10
-#: The most bytes that are inflated at once, and room for what they usually unpack to.
+#: The most bytes that are inflated at once. Twice as many are room for what they usually unpack to.
 STEP = 256 << 10
-OUTPUT_LIMIT = 2 * STEP
 #: A gzip header without flags, and a first block that is stored (RFC 1951, 3.2.3): OpenBao 2.6 and later.
 #: Only these go to ISA-L, which accepts wrong flags and Huffman codes that zlib refuses
 #: (docs/decisions/0005-where-the-time-goes.md).
@@ -115,10 +114,15 @@ class ArchiveReader:
 
     def feed(self, chunk: bytes) -> None:
         """Add the next bytes. Raises ArchiveError at the first error, and for every later call."""
+        for _ in self.feed_in_steps(chunk, STEP):
+            pass
+
+    def feed_in_steps(self, chunk: bytes, step: int) -> Iterator[None]:
+        """As `feed`, with a pause whenever at most twice `step` bytes are unpacked. Run it to its end."""
         if self._failure:
             raise self._failure
         try:
-            self._feed(chunk)
+            yield from self._feed(chunk, step)
         except ArchiveError as error:
             self._failure = error
             raise
@@ -143,7 +147,7 @@ class ArchiveReader:
             return "inside the gzip header"
         return "before the end of its gzip stream" if self._tar.ended else self._tar.place
 
-    def _feed(self, chunk: bytes) -> None:
+    def _feed(self, chunk: bytes, step: int) -> Iterator[None]:
         self.size += len(chunk)
         self._digest.update(chunk)
         if len(earlier := self._first) < BEGINNING_SIZE:
@@ -154,18 +158,18 @@ class ArchiveReader:
                 self._gzip = igzip_lib.IgzipDecompressor(igzip_lib.DECOMP_GZIP)
                 chunk = earlier + chunk
         view = memoryview(chunk)
-        for start in range(0, len(chunk), STEP):
+        for start in range(0, len(chunk), step):
             if self._gzip.eof:
                 raise ArchiveError(READING, "bytes follow the end of its gzip stream")
-            self._unpack(view[start : start + STEP])
+            yield from self._unpack(view[start : start + step], 2 * step)
         if not self._unpacked and self.size > HEADER_LIMIT:
             raise ArchiveError(READING, f"nothing can be unpacked from its first {HEADER_LIMIT:,} bytes")
 
-    def _unpack(self, packed: memoryview | bytes) -> None:
+    def _unpack(self, packed: memoryview | bytes, limit: int) -> Iterator[None]:
         more = True
         while more:
             try:
-                data = self._gzip.decompress(packed, OUTPUT_LIMIT)
+                data = self._gzip.decompress(packed, limit)
             except (zlib.error, igzip_lib.error) as error:  # type: ignore[misc]  # its stub is wrong
                 why = f"its gzip stream is corrupt within its first {self.size:,} bytes"
                 raise ArchiveError(READING, why, details=str(error)) from error
@@ -174,7 +178,8 @@ class ArchiveReader:
                 why = f"it unpacks to more than {UNPACKED_RATIO} times its size, unlike a snapshot"
                 raise ArchiveError(READING, why)
             self._tar.feed(data)
-            more = len(data) == OUTPUT_LIMIT and not self._gzip.eof
+            yield
+            more = len(data) == limit and not self._gzip.eof
             packed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L keeps the rest by itself
         if self._gzip.unused_data:
             raise ArchiveError(READING, "bytes follow the end of its gzip stream")

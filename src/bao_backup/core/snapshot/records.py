@@ -1,6 +1,6 @@
 """Reads the records of a snapshot one by one: key, size of the value, and its digest.
 
-Reads `state.bin` in constant memory: values are hashed in pieces. Records come
+Reads `state.bin` in constant memory: large values are hashed in pieces. Records come
 sorted by key, as bbolt stores them.
 """
 
@@ -23,21 +23,23 @@ from bao_backup.core.snapshot.record_format import (
 )
 from bao_backup.core.snapshot.tar import READING
 
-#: How many compressed bytes are read at a time. Their records are held in memory.
-PIECE = 8 << 10
+#: How many compressed bytes are read at a time. The records of up to twice as many are held in memory.
+STEP = 128 << 10
 #: The size of the BLAKE2b digests in bytes.
 DIGEST_SIZE = 16
+#: A value of up to so many bytes is its own digest: comparing it is much faster than hashing it.
+SMALL = 512 << 10
 #: Length, tag and length, each varint at most five bytes, and the longest key.
 _HEAD_LIMIT = KEY_LIMIT + 32
 
 
 class Record(NamedTuple):
-    """One record of `state.bin`, without its value."""
+    """One record of `state.bin`, to be compared with another."""
 
     key: bytes
     #: Bytes of the value.
     size: int
-    #: BLAKE2b-128 of the value.
+    #: A small value itself, else its BLAKE2b-128.
     digest: bytes
     #: Whether the value is encrypted by the barrier. Its nonce makes each write unique.
     encrypted: bool
@@ -53,6 +55,15 @@ class _NoDigest:
         return ""
 
 
+class _SmallValue(bytearray):
+    """Collects a value through the methods of a hash."""
+
+    update = bytearray.extend
+
+    def digest(self) -> bytes:
+        return bytes(self)
+
+
 def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
     """The records of a complete snapshot archive, read from its chunks.
 
@@ -62,9 +73,7 @@ def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
     parser = RecordParser()
     archive = ArchiveReader(on_state=parser.feed, counted=False, digest=_NoDigest())
     for chunk in chunks:
-        # In small pieces: data may expand by a factor of a thousand.
-        for start in range(0, len(chunk), PIECE):
-            archive.feed(chunk[start : start + PIECE])
+        for _ in archive.feed_in_steps(chunk, STEP):
             yield from parser.take()
     archive.finish()
     parser.finish()
@@ -81,7 +90,7 @@ class RecordParser:
         self._size = 0
         #: Bytes of the current value that are still to come.
         self._left = 0
-        self._digest = hashlib.blake2b(digest_size=DIGEST_SIZE)
+        self._digest: _SmallValue | hashlib.blake2b = _SmallValue()
         self._encrypted = False
 
     def feed(self, data: bytes) -> None:
@@ -149,7 +158,7 @@ class RecordParser:
         except IndexError:
             return None
         self._size = self._left = size
-        self._digest = hashlib.blake2b(digest_size=DIGEST_SIZE)
+        self._digest = _SmallValue() if size <= SMALL else hashlib.blake2b(digest_size=DIGEST_SIZE)
         self._encrypted = is_encrypted(data, value, size)
         return value
 
