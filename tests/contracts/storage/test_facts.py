@@ -69,7 +69,7 @@ def locking(servers_folder: Path) -> Iterator[Minio]:
 
 def opened(minio: Minio, bucket: str, credentials: dict[str, str] | None = None) -> Store:
     """The bucket, with little patience."""
-    settings = Target(bucket=bucket, endpoint=minio.url, max_retries=0)
+    settings = Target(bucket=bucket, endpoint=minio.url, max_retries=2)
     return open_store(settings, credentials or s3_credentials(minio))
 
 

@@ -145,7 +145,7 @@ def test_s3(minio: Minio, bucket: str, tmp_path: Path) -> None:
         minio.remove_user("fresh-1")
 
     give(users[0].keys)
-    settings = Target(bucket=bucket, endpoint=minio.url, part_size=5 * MIB, concurrency=1, max_retries=0)
+    settings = Target(bucket=bucket, endpoint=minio.url, part_size=5 * MIB, concurrency=1, max_retries=2)
     store = open_store(settings, read_secret_folder(str(folder)), lambda: read_secret_folder(str(folder)))
     store.put(KEY, source(exchange))
     assert minio.root.get(bucket, KEY) == BODY
@@ -172,7 +172,7 @@ def test_azure(azurite: Azurite, container: str, tmp_path: Path) -> None:
         bucket=container,
         endpoint=azurite.url,
         part_size=5 * MIB,
-        max_retries=0,
+        max_retries=2,
         azure=AzureOptions(storage_account=ACCOUNT),
     )
     store = open_store(settings, read_secret_folder(str(folder)), lambda: read_secret_folder(str(folder)))

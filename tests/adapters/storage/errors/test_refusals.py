@@ -51,8 +51,8 @@ def failure(store: Store, act: str) -> BaoBackupError:
 
 
 def in_minio(minio: Minio, bucket: str, credentials: Mapping[str, str]) -> Store:
-    """A bucket, with little patience."""
-    settings = Target(bucket=bucket, endpoint=minio.url, max_retries=0, part_size=5 * 1024 * 1024)
+    """A bucket, with few retries. It needs some: MinIO closes the connection after a refusal, unannounced."""
+    settings = Target(bucket=bucket, endpoint=minio.url, max_retries=2, part_size=5 * 1024 * 1024)
     return open_store(settings, credentials)
 
 
@@ -106,7 +106,7 @@ def in_azurite(azurite: Azurite, container: str, credentials: Mapping[str, str])
         provider=Provider.AZURE,
         bucket=container,
         endpoint=azurite.url,
-        max_retries=0,
+        max_retries=2,
         azure=AzureOptions(storage_account=ACCOUNT),
     )
     return open_store(settings, credentials)
@@ -149,6 +149,6 @@ def test_azure_right(azurite: Azurite, container: str, missing: str, acts: tuple
 @pytest.mark.parametrize("act", ["put", "put in parts", "create"])
 def test_gcs_bucket(fake_gcs: FakeGcs, act: str) -> None:
     """A bucket that is not there; fake-gcs-server answers the XML API's requests for one with 500."""
-    settings = Target(provider=Provider.GCS, bucket="missing", endpoint=fake_gcs.url, max_retries=0)
+    settings = Target(provider=Provider.GCS, bucket="missing", endpoint=fake_gcs.url, max_retries=2)
     store = open_store(settings, {"credentials.json": AccountKey().file})
     assert failure(store, act).reason == "BucketNotFound"

@@ -54,7 +54,7 @@ class Site(NamedTuple):
             region=region,
             proxy=self.proxy.url,
             part_size=5 * MIB,
-            max_retries=0,
+            max_retries=2,
             **changes,
         )
         ca = {"caCert": self.ca} if trusted else {}
