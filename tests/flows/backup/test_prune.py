@@ -80,6 +80,12 @@ def test_the_receipt_goes_before_the_body() -> None:
     assert deleted == [receipt_key(EARLIER), EARLIER]
 
 
+@pytest.mark.parametrize(("dropped", "size"), [(1, 50), (1000, 50), (5000, 250), (10**6, 500)])
+def test_only_a_large_prune_has_large_batches(dropped, size):
+    """A killed prune leaves one batch without receipts."""
+    assert prune.batch_size(dropped) == size
+
+
 def test_a_batch_is_two_requests() -> None:
     """All receipts, then all backups; a thousand backups do not take a thousand requests."""
     site = crowded()

@@ -29,7 +29,9 @@ from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.ports import Store
 
 #: The size of a batch. If a prune is killed, at most this many backups lose their receipts.
-BATCH = 50
+BATCH, LARGEST_BATCH = 50, 500
+#: Each batch costs three listings, so a large prune makes its batches larger, not more.
+BATCHES = 20
 
 
 class _Left(NamedTuple):
@@ -44,6 +46,11 @@ def _ignore(_error: BaoBackupError) -> None:
     """Ignore the error, because the outcome contains it."""
 
 
+def batch_size(dropped: int) -> int:
+    """How many of so many backups are deleted together."""
+    return min(max(BATCH, dropped // BATCHES), LARGEST_BATCH)
+
+
 def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     store: Store,
     plan: Plan,
@@ -54,7 +61,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     unread: Mapping[str, BaoBackupError] = MappingProxyType({}),
     receipts: Mapping[str, bytes] = MappingProxyType({}),
     listed: AbstractSet[str] | None = None,
-    batch: int = BATCH,
+    batch: int = 0,
 ) -> RetentionOutcome:
     """Delete the backups that the plan drops. A refused deletion does not stop the others.
 
@@ -71,7 +78,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         unread: errors of backups that are kept only because their receipts could not be read: failures, too.
         receipts: receipts that were read for the plan, by backup. The others are read here.
         listed: the keys of the folder when the plan was made. None: it is listed again for leftovers.
-        batch: how many backups are deleted together.
+        batch: how many backups are deleted together. 0: as `batch_size` says.
     """
     dropped: list[str] = []
     failed: list[str] = []
@@ -80,6 +87,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         failed.append(f"{key}: {unreadable.why}")
         on_failure(unreadable)
     dropped_backups = [decision.backup for decision in plan.dropped]
+    batch = batch or batch_size(len(dropped_backups))
     for start in range(0, len(dropped_backups), batch):
         backups = dropped_backups[start : start + batch]
         left = _drop(store, backups, plan, receipts, stop)
