@@ -14,6 +14,7 @@ from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.runtime import watch
 from bao_backup.adapters.system import SystemClock
 from bao_backup.managers.leader import DataRestoredError, ListAgainError, OperatorLeader
 from bao_backup.managers.logs import LineLog
@@ -158,6 +159,31 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
     assert "openbaoclusters" in next(
         line for line in log.getvalue().splitlines() if "KubernetesMissing" in line
     )
+
+
+def test_a_cluster_that_is_deleted_before_the_watch_begins(monkeypatch) -> None:
+    """No event tells it. The manager rests, so no refused write tells it either."""
+    monkeypatch.setattr(watch, "LISTED_WITHIN", 0.1)
+    monkeypatch.setattr("bao_backup.managers.leader.SETTLE", 0.1)
+    api = WatchedApi()
+    api.objects.put(CLUSTERS, cluster())
+
+    async def whole() -> None:
+        async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
+            leader = leader_of(client, url, io.StringIO())
+            await leader.begin()
+            await leader.source.reconcile(api.objects.all(CLUSTERS)[0]["metadata"]["uid"])
+            api.objects.remove(CLUSTERS, NAMESPACE, NAME)
+            assert len(leader.figures()) == 1
+            writes = api.objects.asked("PATCH")
+            managing = asyncio.create_task(leader.manage())
+            await until(lambda: not leader.figures())
+            assert api.objects.asked("PATCH") == writes
+            await until(lambda: api.watched == 1)
+            managing.cancel()
+            await asyncio.gather(managing, return_exceptions=True)
+
+    asyncio.run(whole())
 
 
 def test_a_group_that_is_installed_later_ends_it() -> None:

@@ -214,12 +214,10 @@ class OperatorLeader:
     async def _watch(self) -> None:
         """Watch until a signal comes. If a CRD is deleted, wait until it is installed again.
 
-        The watches begin after the first reconciliations, because each written status causes an event.
+        With new clusters, the watches begin after the first reconciliations: each written status is an event.
         """
-        begun = self._clock.monotonic()
-        await self._clusters.caught_up(CATCH_UP_STEP)
-        if self._clock.monotonic() - begun > SETTLE:
-            self._relist_requested.set()  # no event tells what was deleted meanwhile
+        if not all(cached.is_remembered for cached in self._runtime.cache.clusters.values()):
+            await self._clusters.caught_up(CATCH_UP_STEP)
         while True:
             try:
                 relist, self._watched = self._relist_requested.set, self._runtime.cache.kinds

@@ -24,8 +24,10 @@ from bao_backup.core.resolve.job import job_problems
 from bao_backup.core.resolve.restore_requirements import read_for_restore
 from bao_backup.core.values import Value
 
-#: How many decoded documents are cached; all of them would take too much memory.
+#: How many decoded statuses are cached. Each write makes a new one.
 DECODED = 128
+#: How many decoded specs are cached. The loop and the health board both read all of them.
+_SPECS = 16_384
 #: A field of `status.backup` that is there with each schedule, and that the CRD of no other operator has.
 _ONLY_OURS = "schedule"
 #: Only our CRD has these. One of them is there once a manager has seen the document.
@@ -178,7 +180,7 @@ class CachedCluster(NamedTuple):
         )
 
 
-@lru_cache(maxsize=DECODED)
+@lru_cache(maxsize=_SPECS)
 def _read_spec(head: _Head, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
     """The document without its status. It is cached: starting a run reads it several times."""
     try:

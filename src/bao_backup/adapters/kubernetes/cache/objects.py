@@ -79,6 +79,14 @@ class ObjectCache:
         """The cluster, even if its twin has just taken over. None if it is not in the cache."""
         return self.clusters.get(uid) or self._documents.get(uid)
 
+    def uids(self) -> set[str]:
+        """The uids of all clusters, restores and Jobs."""
+        return {
+            *self._documents,
+            *self._restores.uids(),
+            *(job["metadata"]["uid"] for job in self.jobs.all()),
+        }
+
     def has_version(self, body: Mapping[str, Any]) -> bool:
         """Whether exactly this version of a cluster is in the cache."""
         cached = self._documents.get(body["metadata"]["uid"])

@@ -6,6 +6,7 @@ before it starts.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from http import HTTPStatus
 from itertools import chain, repeat
@@ -29,6 +30,8 @@ SILENT_SECONDS = 90.0
 WORKERS = 50
 LINGER = 0.01
 PAGE = 500
+#: After so many seconds, an object that kopf has not listed counts as deleted before the watches began.
+LISTED_WITHIN = 30.0
 
 
 class _Forever:
@@ -73,18 +76,18 @@ def settings_for(namespaces: Sequence[str]) -> kopf.OperatorSettings:
 
 
 def handlers_for(
-    cache: ObjectCache, configuration: Configuration, listed_again: Callable[[], None]
+    cache: ObjectCache, configuration: Configuration, listed: set[str], listed_again: Callable[[], None]
 ) -> kopf.OperatorRegistry:
     """The handlers that put what kopf sees into the cache.
 
     Args:
         cache: where changes are stored.
         configuration: how the API server is reached.
+        listed: gets the uids that kopf has listed.
         listed_again: called when a kind is listed again after a lost watch: there are no events for objects
             that were deleted meanwhile.
     """
     registry = kopf.OperatorRegistry()
-    listed: set[str] = set()
 
     async def log_in(**_: Any) -> kopf.ConnectionInfo:
         return await connection_info(configuration)
@@ -136,14 +139,22 @@ async def watch(
     namespaces: Sequence[str],
     listed_again: Callable[[], None],
 ) -> None:
-    """Watch until a signal ends kopf, or this is cancelled.
+    """Watch until a signal ends kopf, or this is cancelled. `listed_again` is called for missed deletions.
 
     Raises KubernetesMissingError when a CRD is deleted, InternalError when kopf fails otherwise.
     """
     doing = "watch the Kubernetes API"
+    known, listed = cache.uids(), set[str]()
+
+    def notice_deleted() -> None:
+        if (known - listed) & cache.uids():
+            listed_again()
+        known.clear()
+
+    timer = asyncio.get_running_loop().call_later(LISTED_WITHIN, notice_deleted)
     try:
         await kopf.operator(
-            registry=handlers_for(cache, configuration, listed_again),
+            registry=handlers_for(cache, configuration, listed, listed_again),
             settings=settings_for(namespaces),
             standalone=True,
             clusterwide=not namespaces,
@@ -153,6 +164,8 @@ async def watch(
         if getattr(error, "status", None) == HTTPStatus.NOT_FOUND:  # the type of kopf's errors is not public
             raise KubernetesMissingError(doing, "the API server does not serve a kind any more") from error
         raise InternalError.unforeseen(doing, error) from error
+    finally:
+        timer.cancel()
 
 
 async def connection_info(configuration: Configuration) -> kopf.ConnectionInfo:
