@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -52,4 +53,5 @@ def run() -> None:
         with suppress(AttributeError, OSError, ValueError):  # a closed stream needs no flush
             sys.stdout.flush()
         os._exit(code)
+    gc.freeze()  # collecting all modules at the exit takes a sixth of a short command's time
     sys.exit(code)
