@@ -27,6 +27,8 @@ os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
 
 # Dozens of Go programs share the cores. With one thread each they need a third less CPU time.
 os.environ["GOMAXPROCS"] = "1"
+# Their heaps are small, so they would spend a tenth of their time on collecting them.
+os.environ["GOGC"] = "250"
 
 # Commands use the server and the login of the shell. No test may reach those of the person who runs it.
 for _name in list(os.environ):

@@ -39,6 +39,8 @@ PROGRESS_EVERY = 15.0
 FREE = 3 << 30
 #: Stripped binaries are a third smaller, and link sooner.
 LDFLAGS = "-s -w "
+#: No inlining and no debug information: a build takes longer than all that its server ever computes.
+GCFLAGS = "all=-l -dwarf=false"
 
 
 @dataclass(frozen=True)
@@ -63,7 +65,8 @@ class Target:
         module = MODULES / self.module
         go = toolchain.find_go(toolchain.wanted_version(module / "go.mod"), folder.parent, say)
         require_space(folder, FREE, self.name)
-        return [str(go), "build", "-v", "-ldflags", LDFLAGS, "-o", str(fresh), self.package], module
+        flags = ("-gcflags", GCFLAGS, "-ldflags", LDFLAGS)
+        return [str(go), "build", "-v", *flags, "-o", str(fresh), self.package], module
 
 
 AZURITE = Package("azurite", "node_modules/azurite/dist/src/blob/main.js", PACKAGES / "azurite")

@@ -25,6 +25,7 @@ def environment() -> dict[str, str]:
     return os.environ | {
         "CGO_ENABLED": "0",
         "GOFLAGS": "-mod=readonly -buildvcs=false",
+        "GOGC": "400",
         "GOWORK": "off",
         "GOTOOLCHAIN": "local",
     }

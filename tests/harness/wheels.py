@@ -64,7 +64,8 @@ class PythonProgram:
         require_space(folder, FREE, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
         command = [sys.executable, "-m", "pip", "install", *FROM_LOCK]
-        return [*command, "--target", str(fresh), "-r", str(self.lock)], ROOT
+        # Tests import few of these modules.
+        return [*command, "--no-compile", "--target", str(fresh), "-r", str(self.lock)], ROOT
 
 
 @dataclass(frozen=True)
