@@ -30,14 +30,14 @@ from bao_backup.core.catalog.receipt import ClusterIdentity, Receipt, Verificati
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bench.archives import Shape
-from bench.comparison import counted, most_memory, timed
+from bench.comparison import at_least, counted, most_memory, timed
 from bench.contenders import CLUSTER, Contender, ours, ours_on
 from bench.places import Bucket
 from bench.plan import MIB, Plan
 from bench.replay.replay_server import HEALTH
 from bench.report import Section
 from bench.stage import Stage
-from bench.usage.figures import ContenderError, Pair
+from bench.usage.figures import ContenderError, Pair, on_all_processors
 
 #: Backups are an hour apart, and end here: retention lets deletions collect only beside recent backups.
 NOW = datetime.now(UTC).replace(microsecond=0)
@@ -66,7 +66,8 @@ LONGEST_CYCLE = 150
 
 CATALOGUE = """\
 S3 holds {count:,} small backups. The peers are `rclone lsf` and `rclone delete`. `prune` also reads the
-receipts that justify each deletion. Rounds of the prune: {runs}."""
+receipts that justify each deletion. Its least time spreads the store's CPU time over all processors.
+Rounds of the prune: {runs}."""
 REQUESTS = """\
 A proxy counts the requests to S3 of runs that keep {kept:,} backups, up to the next run that deletes.
 Runs: {runs}. A look at a single page is a request, but no full listing."""
@@ -84,7 +85,10 @@ def catalogue(stage: Stage, plan: Plan) -> Section:
     pruned = plan.rounds(bucket.prune_half, PRUNING)
     rows = [
         timed("list", listed),
-        timed(f"prune {plan.listed // 2:,}", pruned, 1.5),
+        at_least(
+            timed(f"prune {plan.listed // 2:,}", pruned, 1.5),
+            (on_all_processors(each.ours.others) / each.peer.wall for each in pruned),
+        ),
         most_memory("peak memory", (pair.ours for pair in (*listed, *pruned))),
     ]
     return Section("Listing and pruning", CATALOGUE.format(count=plan.listed, runs=len(pruned)), rows)

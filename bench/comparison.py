@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
 from bench.plan import MIB
 from bench.report import Row, mebibytes, seconds
@@ -17,6 +19,11 @@ def timed(what: str, pairs: Sequence[Pair], target: float | None = None, figure:
     mine = median((pair.ours for pair in pairs), figure)
     peer = median((pair.peer for pair in pairs), figure)
     return Row(what, seconds(mine), seconds(peer), ratio(pairs, figure), target)
+
+
+def at_least(row: Row, ratios: Iterable[float]) -> Row:
+    """The row, with the median of the lowest ratios that its rounds allowed."""
+    return replace(row, least=statistics.median(ratios))
 
 
 def most_memory(what: str, usages: Iterable[Usage], limit: float = PEAK_LIMIT) -> Row:

@@ -7,11 +7,12 @@ from collections.abc import Iterator, Sequence
 
 from bench.report import Row, Run, Section
 
-HEADINGS = ("what", "ours", "peer", "ratio", "target")
+HEADINGS = ("what", "ours", "peer", "ratio", "target", "least")
 METHOD = """\
 "Ours" is bao-backup. The peer does the same work, or a part of it. Both run in turn, and share the
 processors with the servers. Times are medians of the rounds, and a ratio is the median of ours / peer.
-A target is an upper limit. `--help` lists options for more rounds and larger sizes."""
+A target is an upper limit. "Least" is the lowest ratio that the machine and the servers allowed in the same
+rounds. `--help` lists options for more rounds and larger sizes."""
 
 
 def document(run: Run) -> str:
@@ -54,7 +55,8 @@ def _verdict(run: Run) -> Iterator[str]:
     bound = [(each, row) for each in run.sections.values() for row in each.rows if row.target is not None]
     missed = [
         f"- [{section.title}](#{_anchor(section.title)}), {row.what}: "
-        f"{row.ours if row.unit else f'ratio {row.value:.2f}'}, target {_target(row)}."
+        f"{row.ours if row.unit else f'ratio {row.value:.2f}'}, target {_target(row)}"
+        f"{'' if row.least is None else f', least {row.least:.2f}'}."
         for section, row in bound
         if row.missed
     ]
@@ -72,7 +74,8 @@ def _target(row: Row) -> str:
 
 def _cells(row: Row) -> tuple[str, ...]:
     target = f"**{_target(row)}, missed**" if row.missed else _target(row)
-    return row.what, row.ours, row.peer, "" if row.unit else f"{row.value:.2f}", target
+    least = "" if row.least is None else f"{row.least:.2f}"
+    return row.what, row.ours, row.peer, "" if row.unit else f"{row.value:.2f}", target, least
 
 
 def _table(lines: Sequence[Sequence[str]]) -> str:

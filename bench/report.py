@@ -18,6 +18,8 @@ class Row:
     value: float
     target: float | None = None
     unit: str = ""
+    #: The lowest ratio that this machine and the servers allow; the section says how it is found.
+    least: float | None = None
 
     @property
     def missed(self) -> bool:

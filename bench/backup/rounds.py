@@ -10,8 +10,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from bench.archives import Shape
 from bench.contenders import Contender, Source, curl, curl_to_rclone, ours, own_command
 from bench.places import Bucket, Folder
+from bench.plan import MIB
 from bench.stage import KEY, Stage
 from bench.usage.figures import ContenderError, Usage
 from tests.harness.openbao.cluster import RaftCluster
@@ -30,6 +32,8 @@ class Round:
     folder: Usage
     rclone: Usage
     bucket: Usage
+    #: Ours with a snapshot of next to nothing: start, login, connections and receipt.
+    empty: Usage
     #: The floor's CPU seconds, by step.
     steps: dict[str, float]
 
@@ -41,8 +45,7 @@ class Round:
 
 def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> Round:
     """Raises ContenderError unless each got a whole snapshot, with at least `data` bytes of entries."""
-    header, folder, bucket = stage.folder / "header", Folder(stage.folder / "backups"), stage.target
-    header.write_text(f"X-Vault-Token: {server.root_token}", encoding="ascii")
+    header, folder, bucket = _header(stage, server), Folder(stage.folder / "backups"), stage.target
 
     def stored(contender: Contender, place: Bucket | Folder) -> Usage:
         usage = stage.run(contender)
@@ -50,10 +53,7 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> R
         place.empty()
         return usage
 
-    nothing = (*curl(source, header), "-o", "/dev/null", "-w", "%{stderr}\n%{size_download}\n")
-    received = stage.run(Contender((nothing,), {}))
-    if int(stage.log.read_text(encoding="utf-8").split()[-1]) < data:
-        raise ContenderError("curl did not receive the whole snapshot")
+    received = receive(stage, server, source, data)
     file, kept = folder.folder / KEY, stage.folder / "saved.snap"
     file.parent.mkdir(parents=True)
     save = own_command(server, "save", file)
@@ -68,8 +68,30 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> R
         folder=stored(ours(source, folder, KEY), folder),
         rclone=stored(curl_to_rclone(source, header, bucket, KEY, stage.rclone), bucket),
         bucket=stored(ours(source, bucket, KEY), bucket),
+        empty=_empty(stage),
         steps=steps,
     )
+
+
+def receive(stage: Stage, server: RaftCluster, source: Source, data: int) -> Usage:
+    """`curl -o /dev/null`. Raises ContenderError unless the snapshot had at least `data` bytes."""
+    discard = ("-o", "/dev/null", "-w", "%{stderr}\n%{size_download}\n")
+    received = stage.run(Contender(((*curl(source, _header(stage, server)), *discard),), {}))
+    if int(stage.log.read_text(encoding="utf-8").split()[-1]) < data:
+        raise ContenderError("curl did not receive the whole snapshot")
+    return received
+
+
+def _header(stage: Stage, server: RaftCluster) -> Path:
+    header = stage.folder / "header"
+    header.write_text(f"X-Vault-Token: {server.root_token}", encoding="ascii")
+    return header
+
+
+def _empty(stage: Stage) -> Usage:
+    archive = stage.archive(Shape(MIB))
+    with stage.replay(archive) as replay:
+        return stage.back_up(stage.source(replay), archive.size, stage.target)
 
 
 def check_whole(who: str, size: int, end: bytes, data: int) -> None:

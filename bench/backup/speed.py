@@ -11,11 +11,11 @@ from pathlib import Path
 
 from bench.backup.filled import filled, product_of
 from bench.backup.rounds import Round, one_round
-from bench.comparison import most_memory, timed
+from bench.comparison import at_least, most_memory, timed
 from bench.plan import KIB, Load, Plan
 from bench.report import Row, Section, seconds, size_in_words
 from bench.stage import Stage, staged
-from bench.usage.figures import Pair, median, processor, wall
+from bench.usage.figures import Pair, median, on_all_processors, others, processor, wall
 from tests.harness.openbao.server_program import OPENBAO
 
 #: OpenSSL (also AWS-LC) and Go compute SHA-256 without the processor's instructions for it.
@@ -25,8 +25,10 @@ MEANING = """\
 A real server sends a snapshot over TLS. Ours logs in, verifies every checksum, and writes a receipt. The
 peers are `curl -o /dev/null`, `operator raft snapshot save` with `sync`, and `curl | rclone rcat` with our
 part size and concurrency. S3 is MinIO over TLS. The floor is the CPU time of the unavoidable steps.
-Vault compresses its snapshots, which sets the pace. In seconds:"""
+The least wall time spreads it, and the CPU time of the servers, over all processors. The least CPU time adds
+that of an empty backup to it. Vault compresses its snapshots, which sets the pace. In seconds:"""
 HEADINGS = ("server, size, entries", "SHA", "rounds", "curl", "save", "ours, folder", "rclone", "ours, S3")
+CPU = ("its CPU", "floor", "empty", "servers")
 
 
 def is_headline(load: Load) -> bool:
@@ -48,10 +50,11 @@ class Measured:
         return f"{product_of(self.load)}, {size_in_words(self.load.entry)}, {'' if self.sha else 'no '}SHA"
 
     def cells(self) -> tuple[str, ...]:
-        """Its line below HEADINGS, with our CPU time and the floor."""
+        """Its line below HEADINGS, and below CPU."""
         walls = zip(*((r.curl, r.save, r.folder, r.rclone, r.bucket) for r in self.rounds), strict=True)
-        cpus = zip(*((r.bucket, r.floor) for r in self.rounds), strict=True)
+        cpus = zip(*((r.bucket, r.floor, r.empty) for r in self.rounds), strict=True)
         times = (*(median(each, wall) for each in walls), *(median(each, processor) for each in cpus))
+        times += (median((r.bucket for r in self.rounds), others),)
         load = f"{product_of(self.load)}, {size_in_words(self.load.size)}, {size_in_words(self.load.entry)}"
         return (load, "yes" if self.sha else "no", str(len(self.rounds)), *(f"{each:.1f}" for each in times))
 
@@ -59,11 +62,17 @@ class Measured:
         """The comparisons that have a target."""
         to_rclone = [Pair(each.bucket, each.rclone) for each in self.rounds]
         if is_headline(self.load):
-            yield timed(f"{self.name}: S3 against rclone", to_rclone, 0.75 if self.sha else 1.1)
+            yield at_least(
+                timed(f"{self.name}: S3 against rclone", to_rclone, 0.75 if self.sha else 1.1),
+                (on_all_processors(r.floor.processor + r.bucket.others) / r.rclone.wall for r in self.rounds),
+            )
             to_save = [Pair(each.folder, each.save) for each in self.rounds]
             yield timed(f"{self.name}: folder against save", to_save, 1.1)
             to_floor = [Pair(each.bucket, each.floor) for each in self.rounds]
-            yield timed(f"{self.name}: CPU against floor", to_floor, 1.25, processor)
+            yield at_least(
+                timed(f"{self.name}: CPU against floor", to_floor, 1.25, processor),
+                (1 + r.empty.processor / r.floor.processor for r in self.rounds),
+            )
         elif self.load.server != OPENBAO and self.load.entry == KIB:
             yield timed(f"{self.name}: S3 against rclone", to_rclone, 1.1)
 
@@ -80,7 +89,7 @@ def backup(stage: Stage, plan: Plan) -> Section:
         MEANING,
         rows,
         notes=list(_notes(headline)),
-        grid=[(*HEADINGS, "its CPU", "floor"), *(each.cells() for each in found)],
+        grid=[(*HEADINGS, *CPU), *(each.cells() for each in found)],
         summary=(
             f"A backup of {size_in_words(headline[0].load.size)} from OpenBao into S3 takes "
             f"{to_rclone.ours}: {to_rclone.value:.2f} times as long as `curl | rclone`. Into a folder it "

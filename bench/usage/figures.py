@@ -28,6 +28,8 @@ class Usage:
     processor: float
     #: The largest of the programs, not their sum.
     peak: int
+    #: CPU seconds of all else on the machine meanwhile: the servers, and the kernel's work for them.
+    others: float = 0.0
 
 
 def measure(
@@ -44,6 +46,7 @@ def measure(
     order = {"commands": words, "log": str(errors or log)}
     # Anyone who uses a program has its modules compiled; a first run that does not count may do it here.
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    before = busy_seconds()
     done = subprocess.run(
         [sys.executable, "-I", "-S", str(LAUNCHER)],
         input=json.dumps(order),
@@ -52,6 +55,7 @@ def measure(
         text=True,
         check=True,
     )
+    busy = busy_seconds() - before
     ended = json.loads(done.stdout)
     programs = ended["programs"]
     failed = [
@@ -62,11 +66,13 @@ def measure(
     if failed:
         end = log.read_text(encoding="utf-8", errors="replace").splitlines()[-10:]
         raise ContenderError("\n    ".join(["; ".join(failed), *end]))
+    used = sum(program["user"] + program["system"] for program in programs)
     return Usage(
         begun=ended["begun"],
         wall=(ended["ended"] - ended["begun"]) / 1e9,
-        processor=sum(program["user"] + program["system"] for program in programs),
+        processor=used,
         peak=max(program["peak"] for program in programs),
+        others=max(busy - used, 0.0),
     )
 
 
@@ -101,6 +107,16 @@ def processor(usage: Usage) -> float:
     return usage.processor
 
 
+def others(usage: Usage) -> float:
+    """Seconds of CPU time of the servers."""
+    return usage.others
+
+
+def on_all_processors(seconds: float) -> float:
+    """The wall time of so much CPU time, if no processor is ever idle."""
+    return seconds / len(os.sched_getaffinity(0))
+
+
 def processors_busy(seconds: float) -> float:
     """How many processors all programs of this machine keep busy, over so many seconds from now."""
     before = busy_seconds()
@@ -109,6 +125,6 @@ def processors_busy(seconds: float) -> float:
 
 
 def busy_seconds() -> float:
-    """Of all processors since the start of the machine: user, nice and system time (proc(5))."""
-    first = Path("/proc/stat").read_text(encoding="ascii").split("\n", 1)[0]
-    return sum(int(ticks) for ticks in first.split()[1:4]) / os.sysconf("SC_CLK_TCK")
+    """Of all processors since the start of the machine: programs, kernel and interrupts (proc(5))."""
+    user, nice, system, _, _, irq, softirq = Path("/proc/stat").read_text(encoding="ascii").split()[1:8]
+    return sum(map(int, (user, nice, system, irq, softirq))) / os.sysconf("SC_CLK_TCK")

@@ -63,6 +63,7 @@ def test_backups_and_restores_of_real_servers(tmp_path: Path) -> None:
     with_sha = [0.75, 1.1, 1.25] if has_sha_extensions() else []
     assert targets(found["backup"]) == [*with_sha, 1.1, 1.1, 1.25, *[1.1] * len(modes), 90]
     assert targets(found["restore"]) == [1.1, 1.5, 90]
+    assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed, against data back"]["least"] > 1
 
 
 def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
@@ -118,7 +119,7 @@ def test_the_summary_names_what_is_missed() -> None:
     """A figure at its target meets it. A case that never ended is named, too."""
     rows = [
         Row("equal", "2 s", "1 s", 2.0, 2.0),
-        Row("slow", "3 s", "1 s", 3.0, 2.0),
+        Row("slow", "3 s", "1 s", 3.0, 2.0, least=2.5),
         Row("large", "91 MiB", "", 91, 90, " MiB"),
         Row("free", "9 s", "1 s", 9.0),
     ]
@@ -127,7 +128,7 @@ def test_the_summary_names_what_is_missed() -> None:
         "**Not finished, so without figures: `two`.**",
         "1 of 3 targets are met. Missed:",
         (
-            "- [The case](#the-case), slow: ratio 3.00, target 2.\n"
+            "- [The case](#the-case), slow: ratio 3.00, target 2, least 2.50.\n"
             "- [The case](#the-case), large: 91 MiB, target 90 MiB."
         ),
     ]
