@@ -24,10 +24,10 @@ from bao_backup.core.resolve.job import job_problems
 from bao_backup.core.resolve.restore_requirements import read_for_restore
 from bao_backup.core.values import Value
 
-#: How many decoded statuses are cached. Each write makes a new one.
+#: How many decoded statuses, and specs of any size, are cached.
 DECODED = 128
-#: How many decoded specs are cached. The loop and the health board both read all of them.
-_SPECS = 16_384
+#: So many more specs of at most so many bytes are cached: the loop and the health board both read all.
+_SMALL_SPECS, _SMALL = 16_384, 2048
 #: A field of `status.backup` that is there with each schedule, and that the CRD of no other operator has.
 _ONLY_OURS = "schedule"
 #: Only our CRD has these. One of them is there once a manager has seen the document.
@@ -131,7 +131,8 @@ class CachedCluster(NamedTuple):
 
     def read_document(self) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         """The document, or its problems, with those that it has only on Kubernetes."""
-        read, problems = _read_spec(self._head(), self.spec)
+        small = len(self.spec) + sum(len(value) for _, value in self.hold) <= _SMALL
+        read, problems = (_read_small_spec if small else _read_spec)(self._head(), self.spec)
         return with_status(read, self.raw_status()) if read else None, problems
 
     def read_for_restore(self, restore: OpenBaoRestore) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
@@ -180,15 +181,18 @@ class CachedCluster(NamedTuple):
         )
 
 
-@lru_cache(maxsize=_SPECS)
-def _read_spec(head: _Head, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
-    """The document without its status. It is cached: starting a run reads it several times."""
+def _parse_spec(head: _Head, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
+    """The document without its status."""
     try:
         read = parse_cluster(_document(head, spec), strict=False)
     except DocumentError as error:
         return None, error.problems
     problems = job_problems(read)
     return (None, problems) if problems else (read, ())
+
+
+_read_spec = lru_cache(maxsize=DECODED)(_parse_spec)
+_read_small_spec = lru_cache(maxsize=_SMALL_SPECS)(_parse_spec)
 
 
 def _document(head: _Head, spec: bytes) -> dict[str, Any]:
