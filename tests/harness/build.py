@@ -53,7 +53,7 @@ class Target:
 
     def stamp(self) -> str:
         """A digest of all that the binary depends on."""
-        digest = hashlib.sha256(f"1|{self.package}||{LDFLAGS}|".encode())
+        digest = hashlib.sha256(f"1|{self.package}|{GCFLAGS}|{LDFLAGS}|".encode())
         folder = MODULES / self.module
         for file in [folder / "go.mod", folder / "go.sum", *sorted(folder.glob("*.go"))]:
             if file.exists():  # a module without dependencies has no sums
