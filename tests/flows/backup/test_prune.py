@@ -80,10 +80,23 @@ def test_the_receipt_goes_before_the_body() -> None:
     assert deleted == [receipt_key(EARLIER), EARLIER]
 
 
-@pytest.mark.parametrize(("dropped", "size"), [(1, 50), (1000, 50), (5000, 250), (10**6, 500)])
-def test_only_a_large_prune_has_large_batches(dropped, size):
-    """A killed prune leaves one batch without receipts."""
-    assert prune.batch_size(dropped) == size
+@pytest.mark.parametrize(("refused", "sizes"), [(None, [1, 1, 3]), (EARLIER, [1] * 5)])
+def test_batches_grow_only_while_all_goes_well(monkeypatch, refused, sizes):
+    """A store that refuses must not lose the receipts of a large batch."""
+    monkeypatch.setattr(prune, "LARGE_AFTER", 2)
+    site, seen = crowded(), []
+
+    class Refusing(FaultyStore):
+        def delete_many(self, keys):
+            if keys and keys[0] in (EARLIER, KEY, *KEYS):
+                seen.append(len(keys))
+            if refused in keys:
+                return {refused: StorageDeniedError("delete", "no")}
+            return super().delete_many(keys)
+
+    outcome = pruned(site, NEWEST_ONLY, Refusing(site.store), batch=1)
+    assert seen == sizes
+    assert len(outcome.dropped) == 5 - bool(refused)
 
 
 def test_a_batch_is_two_requests() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from datetime import datetime
+from itertools import islice
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -29,9 +30,9 @@ from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.ports import Store
 
 #: The size of a batch. If a prune is killed, at most this many backups lose their receipts.
-BATCH, LARGEST_BATCH = 50, 500
-#: Each batch costs three listings, so a large prune makes its batches larger, not more.
-BATCHES = 20
+BATCH = 50
+#: Each batch costs three listings. So after so many deletions without a failure, batches have this size.
+LARGE_AFTER, LARGE_BATCH = 500, 250
 
 
 class _Left(NamedTuple):
@@ -46,11 +47,6 @@ def _ignore(_error: BaoBackupError) -> None:
     """Ignore the error, because the outcome contains it."""
 
 
-def batch_size(dropped: int) -> int:
-    """How many of so many backups are deleted together."""
-    return min(max(BATCH, dropped // BATCHES), LARGEST_BATCH)
-
-
 def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     store: Store,
     plan: Plan,
@@ -61,7 +57,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     unread: Mapping[str, BaoBackupError] = MappingProxyType({}),
     receipts: Mapping[str, bytes] = MappingProxyType({}),
     listed: AbstractSet[str] | None = None,
-    batch: int = 0,
+    batch: int = BATCH,
 ) -> RetentionOutcome:
     """Delete the backups that the plan drops. A refused deletion does not stop the others.
 
@@ -78,7 +74,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         unread: errors of backups that are kept only because their receipts could not be read: failures, too.
         receipts: receipts that were read for the plan, by backup. The others are read here.
         listed: the keys of the folder when the plan was made. None: it is listed again for leftovers.
-        batch: how many backups are deleted together. 0: as `batch_size` says.
+        batch: how many backups are deleted together, at first.
     """
     dropped: list[str] = []
     failed: list[str] = []
@@ -86,10 +82,8 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     for key, unreadable in unread.items():
         failed.append(f"{key}: {unreadable.why}")
         on_failure(unreadable)
-    dropped_backups = [decision.backup for decision in plan.dropped]
-    batch = batch or batch_size(len(dropped_backups))
-    for start in range(0, len(dropped_backups), batch):
-        backups = dropped_backups[start : start + batch]
+    waiting = (decision.backup for decision in plan.dropped)
+    while backups := list(islice(waiting, batch if failed or len(dropped) < LARGE_AFTER else LARGE_BATCH)):
         left = _drop(store, backups, plan, receipts, stop)
         for backup in backups:
             error = left.errors.get(backup.key)
