@@ -30,6 +30,11 @@ def test_the_secret_gets_its_own_name_in_every_engine(
         what = ("secrets", "restore", str(snapshot), "lost/app", "--unseal-keys", str(keys))
         return main([*what, *server, "--yes", "--quiet", "--output", "json"])
 
+    openbao.ask("DELETE", "lost/data/app")
+    for preview in ("version 1, which is deleted", "version 2, which stays"):
+        assert restore() == 0
+        assert f"at the server: {preview}" in capfd.readouterr().err
+
     openbao.ask("DELETE", "sys/mounts/lost")
     openbao.ask("PUT", "sys/mounts/lost", {"type": "kv"})
     capfd.readouterr()

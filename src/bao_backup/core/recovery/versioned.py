@@ -27,6 +27,8 @@ _SECONDS = {"h": 3600, "m": 60, "s": 1}
 
 class _Version(msgspec.Struct):
     created_time: str = ""
+    deletion_time: str = ""
+    destroyed: bool = False
 
 
 class ServerMetadata(msgspec.Struct):
@@ -54,7 +56,18 @@ class ServerMetadata(msgspec.Struct):
     @property
     def written(self) -> str:
         """When the current version was written."""
-        return (self.versions or {}).get(str(self.current_version), _Version()).created_time
+        return self._current.created_time
+
+    @property
+    def deletion(self) -> str:
+        """How the current version has ended, or when it will. Empty if it stays."""
+        if self._current.destroyed:
+            return "destroyed"
+        return f"deleted as of {self._current.deletion_time}" if self._current.deletion_time else ""
+
+    @property
+    def _current(self) -> _Version:
+        return (self.versions or {}).get(str(self.current_version), _Version())
 
 
 class Held(Enum):
@@ -86,6 +99,7 @@ def compare(item: Item, metadata: ServerMetadata | None, held: Held, *, overwrit
     state = {
         "exists": metadata is not None,
         "version": there.current_version,
+        "deletion": there.deletion,
         "metadataVersion": there.current_metadata_version,
         "settings": theirs,
         "value": held is not Held.SAME,

@@ -17,6 +17,7 @@ class OneRestore:
         path: of the item at the server.
         existed: whether the server has a value, or had one.
         version: the server's current version. 0 in an engine without versions.
+        deletion: how that version has ended, or when it will. Empty if it stays.
         warnings: what of the item is not restored, and why.
     """
 
@@ -31,6 +32,7 @@ class OneRestore:
         self._seen = self._wanted = found = destination.look(item)
         self.version: int = found.state.get("version", 0)
         self.existed = bool(self.version) or found.presence is not Presence.MISSING
+        self.deletion: str = found.state.get("deletion", "")
         self.warnings = [note for note in (item.note, found.warning) if note]
         # A token that may write only the value still restores it.
         changes = found.state.get("changes")

@@ -44,6 +44,8 @@ def _describe(secret: Secret, now: datetime) -> str:
 def _present(restore: OneRestore) -> str:
     if not restore.existed:
         return f"there is no {restore.path}"
+    if restore.deletion:
+        return f"version {restore.version}, which is {restore.deletion}; a new version is written"
     if restore.version:
         return f"version {restore.version}, which stays as an older version"
     return f"there is a {restore.path}, which is overwritten"
