@@ -32,7 +32,8 @@ from bao_backup.ports import Store
 #: The size of a batch. If a prune is killed, at most this many backups lose their receipts.
 BATCH = 50
 #: Each batch costs three listings. So after so many deletions without a failure, batches have this size.
-LARGE_AFTER, LARGE_BATCH = 500, 250
+#: It still fits the short page of a listing.
+LARGE_AFTER, LARGE_BATCH = 500, 190
 
 
 class _Left(NamedTuple):

@@ -21,7 +21,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import check_key
 
 _BROKEN = "upgrade the store: its lists cannot be read"
-#: Objects on the first page after a key: those of a usual batch of deletions fit.
+#: Objects on the first page after a key: those of a batch of deletions fit.
 SHORT_PAGE = 200
 
 
