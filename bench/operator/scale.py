@@ -33,8 +33,8 @@ AT_REST, LOOKS, LOOK = 0.1, 8, 0.25
 
 MEANING = """\
 A real control plane has {clusters:,} clusters; pods are stand-ins. Watches and the Lease do not count as
-requests. The peer is the manager of commit {commit}. A manager also asks
-every few minutes whether etcd was restored: a short rest can miss that request."""
+requests. The peer is the manager of commit {commit}, which computes no findings and has no allowlists. A
+manager also asks every few minutes whether etcd was restored: a short rest can miss that."""
 
 
 def operator(folder: Path, scale: Scale, say: Callable[[str], None]) -> Section:
@@ -106,33 +106,34 @@ class _Round:
         """With nothing to do: it lists and watches, and writes nothing."""
         self._operator.stop()
         source = earlier_source(self._folder)
-        peer = self._restart_of_peer(source) if source else None
-        mine, writes = self._time_to_rest(self._operator)
+        peer, of_peer = self._restart_of_peer(source) if source else (0.0, 0.0)
+        mine, used, writes = self._time_to_rest(self._operator)
         # On a busy machine the manager may lose its Lease, and begin again.
         self._notice = max(self._notice, 2 * mine)
         what = "restart, until it rests"
         if peer:
             self.rows.append(Row(what, seconds(mine), seconds(peer), mine / peer, 1.0))
+            self.rows.append(Row("its CPU time", seconds(used), seconds(of_peer), used / of_peer))
         else:
             self.rows.append(Row(what, seconds(mine), "", mine, unit=" s"))
             self.notes.append(f"The restart has no peer and no target: git has no commit {COMMIT} here.")
         self.rows.append(counted("writes of a restart", writes, 0))
 
-    def _restart_of_peer(self, source: Path) -> float:
-        """Its seconds until it rests. It takes our statuses as they are."""
+    def _restart_of_peer(self, source: Path) -> tuple[float, float]:
+        """Its seconds until it rests, and its CPU time. It takes our statuses as they are."""
         peer = run_from(source, self._clusters.operator(self._folder / "peer.log"))
         try:
-            took, writes = self._time_to_rest(peer)
+            took, used, writes = self._time_to_rest(peer)
         finally:
             if peer.running:  # not `stop`: the defects in its log are history
                 peer.terminate()
                 peer.wait_ended()
         if writes:
             self.notes.append(f"The peer made {writes:,} writes, so its restart took longer than it should.")
-        return took
+        return took, used
 
-    def _time_to_rest(self, manager: Operator) -> tuple[float, int]:
-        """Start a manager; the seconds until it rests, and its writes."""
+    def _time_to_rest(self, manager: Operator) -> tuple[float, float, int]:
+        """Start a manager; the seconds until it rests, its CPU time, and its writes."""
         mark, begun = len(self._requests), time.monotonic()
         manager.start()
         # It may be idle while it waits for the Lease or for a list.
@@ -140,7 +141,8 @@ class _Round:
         took = _until_at_rest(manager) - begun
         asked = self._requests.read(mark)
         self._say(f"at rest after {took:.1f} s and {in_words(asked)}")
-        return took, sum(not each.is_quiet and each.verb not in ("list", "get") for each in asked)
+        writes = sum(not each.is_quiet and each.verb not in ("list", "get") for each in asked)
+        return took, processor_seconds(_pid(manager)), writes
 
     def _rest(self) -> None:
         """Nothing is due."""
