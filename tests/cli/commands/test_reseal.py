@@ -63,10 +63,11 @@ def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path
     assert "resealed before" in again.complaint
 
 
-def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path) -> None:
+def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, request) -> None:
     """To a PGP key: only its owner reads the new unseal key."""
     home = tmp_path / "gnupg"
     home.mkdir(mode=0o700)
+    request.addfinalizer(lambda: subprocess.run(["gpgconf", "--homedir", home, "--kill", "all"], check=True))
     gpg = [
         "gpg",
         "--batch",
