@@ -148,18 +148,19 @@ lock:
 	$(COMPILE) --extra operator --extra notify -o requirements/run.lock
 	$(COMPILE) -c requirements/run.lock -o requirements/executor.lock
 	$(COMPILE) --extra operator --extra notify --group dev -o requirements/dev.lock
-	for group in build release go site moto key-services openbao-2.6.2 openbao-2.7.2; do \
+	for group in installer build release go site moto key-services openbao-2.6.2 openbao-2.7.2; do \
 	  uv pip compile --group $$group --universal --python-version 3.11 --generate-hashes \
 	    --no-emit-index-url --no-annotate --no-header --upgrade --quiet -o requirements/$$group.lock || exit 1; \
 	done
 	$(BIN)/python -m tests.harness.conda
 
-$(INSTALLED): requirements/dev.lock pyproject.toml
+$(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 	  || { echo "bao-backup needs Python 3.11 or later; name one: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
 	@$(PYTHON) -m venv $(VENV)
-	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/dev.lock
+	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
+	@$(BIN)/python -m tests.harness.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@touch $@
 

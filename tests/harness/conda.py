@@ -16,9 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.harness import installer
 from tests.harness.errors import HarnessError
 from tests.harness.space import require_space
-from tests.harness.wheels import FROM_LOCK, REQUIREMENTS, ROOT
+from tests.harness.wheels import REQUIREMENTS, ROOT
 
 CHANNEL = "conda-forge"
 #: What the packages take with their downloads.
@@ -88,9 +89,8 @@ class NewestPython:
         """The command that installs them into the folder `fresh`, and where to run it."""
         del say
         shutil.rmtree(fresh, ignore_errors=True)
-        pip = [sys.executable, "-m", "pip", "--python", str(folder / self.programs.name / "bin/python3")]
-        options = [*FROM_LOCK, "--no-compile", "--target", str(fresh)]
-        return [*pip, "install", *options, "-r", str(self.lock)], REQUIREMENTS
+        python = ("--python", str(folder / self.programs.name / "bin/python3"))
+        return installer.command(self.lock, *python, "--only-binary=:all:", "--target", str(fresh)), ROOT
 
 
 def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None:

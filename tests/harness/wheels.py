@@ -15,6 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.harness import installer
 from tests.harness.space import require_space
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -63,9 +64,7 @@ class PythonProgram:
         del say
         require_space(folder, FREE, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
-        command = [sys.executable, "-m", "pip", "install", *FROM_LOCK]
-        # Tests import few of these modules.
-        return [*command, "--no-compile", "--target", str(fresh), "-r", str(self.lock)], ROOT
+        return installer.command(self.lock, "--only-binary=:all:", "--target", str(fresh)), ROOT
 
 
 @dataclass(frozen=True)
