@@ -18,7 +18,8 @@
 # make drawings  draw the pictures of the pages anew from docs/images/*.dot (needs graphviz)
 # make news    print the news fragments as the next release will show them
 # make lock    pin the newest allowed versions of everything
-PYTHON ?= python3
+# The system's Python if it will do: pyenv builds its own without optimisation, and they take a quarter longer.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
@@ -158,7 +159,7 @@ $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 	  || { echo "bao-backup needs Python 3.11 or later; name one: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
-	@$(PYTHON) -m venv $(VENV)
+	@$(PYTHON) -m venv --clear $(VENV)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
 	@$(BIN)/python -m tests.harness.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .

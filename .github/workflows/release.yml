@@ -6,6 +6,9 @@ on:
 
 permissions: {}
 
+env:
+  PYTHON: python3 # that of setup-python, not the system's
+
 jobs:
   build:
     name: packages, chart, image, SBOM, signatures

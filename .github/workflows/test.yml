@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+env:
+  PYTHON: python3 # that of setup-python, not the system's
+
 concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true

@@ -127,6 +127,7 @@ def python_layer() -> Layer:
         layer.link(f"{PREFIX}/bin/{alias}", PYTHON)
     layer.copy_tree(Path(sysconfig.get_path("stdlib")), f"{LIBRARIES}/{PYTHON}", frozenset(_LEFT_OUT))
     layer.folder(SITE_PACKAGES)
+    layer.link(f"{LIBRARIES}/{PYTHON}/dist-packages", "site-packages")  # where Debian's Python looks
     modules = sorted(Path(sysconfig.get_config_var("DESTSHARED")).glob("*.so"))
     add_libraries(layer, [binary, *modules])
     # Every Debian has it, and drills need it.
