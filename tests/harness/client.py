@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import ssl
 from collections.abc import Mapping
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from queue import Empty, SimpleQueue
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -50,15 +52,44 @@ def request(
     timeout: float = TIMEOUT,
 ) -> Answer:
     """Send one request and return the answer, with any status; raises HarnessError if there is none."""
+    with closing(connect(url, context, timeout)) as connection:
+        return _exchange(connection, method, url, body, headers or {})
+
+
+class Reader:
+    """Sends GET requests over connections that it keeps: a handshake costs more than most answers."""
+
+    def __init__(self, url: str, context: ssl.SSLContext) -> None:
+        self._url, self._context = url, context
+        self._idle: SimpleQueue[HTTPConnection] = SimpleQueue()
+
+    def get(self, path: str) -> Answer:
+        """As `request`."""
+        with suppress(Empty, HarnessError):  # none is kept, or the server has closed it
+            return self._over(self._idle.get_nowait(), path)
+        return self._over(connect(self._url, self._context), path)
+
+    def _over(self, connection: HTTPConnection, path: str) -> Answer:
+        answer = _exchange(connection, "GET", self._url + path, b"", {})
+        self._idle.put(connection)
+        return answer
+
+    def close(self) -> None:
+        """Close the kept connections."""
+        while not self._idle.empty():
+            self._idle.get().close()
+
+
+def _exchange(
+    connection: HTTPConnection, method: str, url: str, body: bytes, headers: Mapping[str, str]
+) -> Answer:
     parts = urlsplit(url)
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    connection = connect(url, context, timeout)
     try:
-        connection.request(method, path, body=body or None, headers=dict(headers or {}))
+        connection.request(method, path, body=body or None, headers=dict(headers))
         response = connection.getresponse()
         named = {name.lower(): value for name, value in response.getheaders()}
         return Answer(response.status, response.read(), named)
     except (OSError, HTTPException) as error:
-        raise HarnessError(f"{method} {url}: {error or type(error).__name__}") from error
-    finally:
         connection.close()
+        raise HarnessError(f"{method} {url}: {error or type(error).__name__}") from error

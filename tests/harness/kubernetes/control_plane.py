@@ -83,6 +83,7 @@ class ControlPlane(Running):
         self._context = self.authority.client_context()
         self._admin_context = self.authority.client_context()
         self._admin_context.load_cert_chain(admin.certificate, admin.key)
+        self._reader = client.Reader(self.url, self._admin_context)
         self.etcd = self._process("etcd", control_plane_commands.etcd(self._settings))
         self.api_server = self._process(
             "kube-apiserver", [*control_plane_commands.api_server(self._settings), *api_arguments]
@@ -126,6 +127,7 @@ class ControlPlane(Running):
 
     def stop(self) -> None:
         """End all parts."""
+        self._reader.close()
         for process in reversed([self.etcd, self.api_server, *self.parts.values()]):
             process.stop(grace=3)
 
@@ -179,6 +181,8 @@ class ControlPlane(Running):
         self, method: str, path: str, body: Any = None, *, timeout: float = client.TIMEOUT, user: str = ""
     ) -> client.Answer:
         """One request as the administrator or as `user`, whatever its status; faster than kubectl."""
+        if (method, timeout, user) == ("GET", client.TIMEOUT, ""):
+            return self._reader.get(path)
         return client.request(
             method,
             self.url + path,

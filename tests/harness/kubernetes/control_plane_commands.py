@@ -20,11 +20,12 @@ _OWN_PARTS = {
 }
 #: Resources, by group, whose watches go straight to etcd. Each cache costs a message twice a second.
 _NOT_CACHED = {
-    "": "endpoints limitranges persistentvolumeclaims persistentvolumes podtemplates replicationcontrollers"
-    " resourcequotas services",
-    "admissionregistration.k8s.io": "mutatingwebhookconfigurations validatingwebhookconfigurations",
+    "": "endpoints limitranges namespaces persistentvolumeclaims persistentvolumes podtemplates"
+    " replicationcontrollers resourcequotas serviceaccounts services",
+    "admissionregistration.k8s.io": "mutatingwebhookconfigurations validatingadmissionpolicies"
+    " validatingadmissionpolicybindings validatingwebhookconfigurations",
     "apiregistration.k8s.io": "apiservices",
-    "apps": "controllerrevisions daemonsets statefulsets",
+    "apps": "controllerrevisions daemonsets deployments replicasets statefulsets",
     "autoscaling": "horizontalpodautoscalers",
     "batch": "cronjobs",
     "certificates.k8s.io": "certificatesigningrequests",
@@ -33,6 +34,7 @@ _NOT_CACHED = {
     "networking.k8s.io": "ingressclasses ingresses ipaddresses networkpolicies servicecidrs",
     "node.k8s.io": "runtimeclasses",
     "policy": "poddisruptionbudgets",
+    "rbac.authorization.k8s.io": "clusterrolebindings clusterroles rolebindings roles",
     "resource.k8s.io": "deviceclasses resourceclaims resourceclaimtemplates resourceslices",
     "scheduling.k8s.io": "priorityclasses",
     "storage.k8s.io": "csidrivers csinodes csistoragecapacities storageclasses volumeattachments"
@@ -123,6 +125,8 @@ def controller_manager(settings: Settings, kubeconfig: Path) -> list[str]:
         *("--service-account-private-key-file", str(_token_keys(settings.folder)[0])),
         # Its own limit on requests would make it 5 s slower to start.
         *("--kube-api-qps", "500", "--kube-api-burst", "1000"),
+        # It looks ten times a second for volumes, of which there are none.
+        *("--controllers", "*,-persistentvolume-attach-detach-controller"),
         *("--node-monitor-grace-period", "12s", "--node-monitor-period", "2s"),
     ]
 
