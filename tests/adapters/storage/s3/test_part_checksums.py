@@ -125,7 +125,7 @@ DOUBTS = {
     "it refuses the right part": answer(Call.PART, 400, "BadDigest"),
     "it takes the changed part": answer(Call.PART, 200, nth=2),
     "it refuses that for another reason": answer(Call.PART, 400, "InvalidRequest", nth=2),
-    "the connection breaks": CallFault(CallFaultKind.LOSE, Call.PART),
+    "the connection breaks, and so does a new one": CallFault(CallFaultKind.LOSE, Call.PART, times=2),
 }
 
 

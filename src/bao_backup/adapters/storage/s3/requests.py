@@ -5,11 +5,13 @@ from __future__ import annotations
 import ssl
 import urllib.request
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.http.kept_link import KeptLink
 from bao_backup.adapters.storage.http.request import HttpAnswer, ask
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.adapters.storage.s3.identity import Keys
@@ -41,6 +43,7 @@ class S3Requests:
         self._keys = keys
         self._translator = translator
         self._context: ssl.SSLContext | None = None
+        self._link = KeptLink()
 
     def ask(
         self,
@@ -103,7 +106,8 @@ class S3Requests:
         signed = sign(self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region)
         request = urllib.request.Request(url, body or None, signed, method=method)  # noqa: S310 - http or https
         doing = self._translator.named(verb, key)
-        return ask(
+        send = partial(
+            ask,
             request,
             doing,
             timeout,
@@ -111,6 +115,7 @@ class S3Requests:
             proxy=self._bucket.proxy,
             connect_timeout=self._bucket.connect_timeout,
         )
+        return self._link.ask(lambda link: send(link=link), timeout)
 
 
 def _escape(text: str, safe: str = "") -> str:
