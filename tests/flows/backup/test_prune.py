@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import cast
@@ -97,6 +98,28 @@ def test_batches_grow_only_while_all_goes_well(monkeypatch, refused, sizes):
     outcome = pruned(site, NEWEST_ONLY, Refusing(site.store), batch=1)
     assert seen == sizes
     assert len(outcome.dropped) == 5 - bool(refused)
+
+
+@pytest.mark.parametrize("refused", [KEY, KEYS[2]])
+def test_large_batches_run_side_by_side(monkeypatch, refused):
+    """A refusal in either is reported, and gets its receipt back, while the other one goes on."""
+    monkeypatch.setattr(prune, "LARGE_AFTER", 1)
+    monkeypatch.setattr(prune, "LARGE_BATCH", 2)
+    site, both = crowded(), threading.Barrier(2, timeout=60)
+
+    class Refusing(FaultyStore):
+        def delete_many(self, keys):
+            if {KEY, KEYS[2]} & set(keys):
+                both.wait()
+            errors = {refused: StorageDeniedError("delete", "no")} if refused in keys else {}
+            return errors | dict(super().delete_many([key for key in keys if key != refused]))
+
+    outcome = pruned(site, NEWEST_ONLY, Refusing(site.store), batch=1)
+    assert outcome.failed == (f"{refused}: no",)
+    assert outcome.dropped == tuple(key for key in (EARLIER, KEY, *KEYS[:3]) if key != refused)
+    left = {stored.key for stored in site.store.list("")}
+    assert {refused, receipt_key(refused)} <= left
+    assert not left & {*outcome.dropped, *map(receipt_key, outcome.dropped)}
 
 
 def test_a_batch_is_two_requests() -> None:

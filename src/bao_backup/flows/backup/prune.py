@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from datetime import datetime
-from itertools import islice
+from itertools import chain, islice
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -34,6 +34,8 @@ BATCH = 50
 #: Each batch costs three listings. So after so many deletions without a failure, batches have this size.
 #: It still fits the short page of a listing.
 LARGE_AFTER, LARGE_BATCH = 500, 190
+#: The store answers the listings of one large batch while it deletes the other.
+LARGE_AT_ONCE = 2
 
 
 class _Left(NamedTuple):
@@ -84,9 +86,9 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         failed.append(f"{key}: {unreadable.why}")
         on_failure(unreadable)
     waiting = (decision.backup for decision in plan.dropped)
-    while backups := list(islice(waiting, batch if failed or len(dropped) < LARGE_AFTER else LARGE_BATCH)):
-        left = _drop(store, backups, plan, receipts, stop)
-        for backup in backups:
+    while batches := _next_batches(waiting, batch, large=not failed and len(dropped) >= LARGE_AFTER):
+        left = _drop_all(store, batches, plan, receipts, stop)
+        for backup in chain.from_iterable(batches):
             error = left.errors.get(backup.key)
             if backup.key in left.locked:
                 on_locked(left.locked[backup.key])
@@ -103,6 +105,25 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         dropped=tuple(dropped),
         failed=tuple(failed),
     )
+
+
+def _next_batches(waiting: Iterator[StoredBackup], size: int, *, large: bool) -> list[list[StoredBackup]]:
+    sizes = [LARGE_BATCH] * LARGE_AT_ONCE if large else [size]
+    return [batch for each in sizes if (batch := list(islice(waiting, each)))]
+
+
+def _drop_all(
+    store: Store,
+    batches: Sequence[Sequence[StoredBackup]],
+    plan: Plan,
+    held: Mapping[str, bytes],
+    stop: Cancellation | None,
+) -> _Left:
+    """As `_drop`, for all batches at the same time."""
+    by_key = {batch[0].key: batch for batch in batches}
+    left = concurrently(lambda key: _drop(store, by_key[key], plan, held, stop), list(by_key)).values()
+    errors = {key: error for each in left for key, error in each.errors.items()}
+    return _Left(errors, {key: error for each in left for key, error in each.locked.items()})
 
 
 def _drop(
