@@ -36,6 +36,8 @@ def decode_json(body: bytes | str, kind: type[T]) -> T:
 def is_bounded(value: object) -> bool:
     """Whether all numbers and times in a decoded value are in range."""
     match value:
+        case None:  # most fields are not set
+            return True
         case int() | float():
             return abs(value) <= _LARGEST_NUMBER
         case str():

@@ -97,9 +97,10 @@ def parse_allowlist(text: str) -> Allowlist:
 
 def matches(text: str, patterns: Iterable[str]) -> bool:
     """Whether the whole text matches one of the patterns."""
-    return any(_compiled(pattern).fullmatch(text) for pattern in patterns)
+    return _compiled(tuple(patterns)).fullmatch(text) is not None
 
 
 @cache
-def _compiled(pattern: str) -> re.Pattern[str]:
-    return re.compile(".*".join(re.escape(part) for part in pattern.split("*")), re.DOTALL)
+def _compiled(patterns: tuple[str, ...]) -> re.Pattern[str]:
+    each = (".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns)
+    return re.compile("|".join(each) if patterns else "(?!)", re.DOTALL)

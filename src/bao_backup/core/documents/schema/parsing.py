@@ -66,7 +66,7 @@ class DocumentReader:
         self._check_names(kind, value, path)
         found: dict[str, Any] = {}
         may_judge = True
-        for field in _fields_of(kind):
+        for field in _fields_to_read(kind, frozenset(value.keys() & parts_of(kind).keys())):
             each = value.get(field.key)
             if each is None and not field.missing:
                 continue  # use the default
@@ -169,6 +169,12 @@ def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
         )
         for field in described.fields
     )
+
+
+@lru_cache(maxsize=256)
+def _fields_to_read(kind: type[DocumentPart], given: frozenset[str]) -> tuple[_Field, ...]:
+    """The given and the required fields. Most are neither, and documents resemble each other."""
+    return tuple(field for field in _fields_of(kind) if field.missing or field.key in given)
 
 
 @cache
