@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from datetime import datetime
-from functools import lru_cache, partial
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.cache.cluster import DECODED, CachedCluster
+from bao_backup.adapters.kubernetes.cache.allowed import AllowedDocuments
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.jobs import (
     backs_up,
     cluster_uid,
@@ -26,7 +27,6 @@ from bao_backup.adapters.kubernetes.runtime.events import event_of, trigger_stay
 from bao_backup.adapters.kubernetes.runtime.jobs import JobRuns
 from bao_backup.adapters.kubernetes.runtime.refusals import Refusals
 from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
-from bao_backup.core.admission.violations import cluster_violations
 from bao_backup.core.catalog.names import task_of_run
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock, StartRun
@@ -86,7 +86,7 @@ class KubernetesRuntime:
         self._api = api
         self._clock = clock
         self._options = options
-        self._read_allowed = lru_cache(maxsize=DECODED)(partial(_read_allowed, options))
+        self._allowed = AllowedDocuments(options.allowlist)
         self._report = report
         self._changed = changed
         self._gone = gone
@@ -107,7 +107,11 @@ class KubernetesRuntime:
 
     async def begin(self, namespaces: Sequence[str]) -> dict[str, KubernetesError]:
         """List everything, as `relist`; runs under way count, and waiting clusters keep their order."""
-        refused = await self.cache.relist(self._api, namespaces)
+        reading = asyncio.create_task(self._allowed.read_ahead(self.cache.clusters))
+        try:
+            refused = await self.cache.relist(self._api, namespaces)
+        finally:
+            reading.cancel()
         waiting: list[tuple[datetime, str]] = []
         for cached in self.cache.clusters.values():
             status = cached.read_status()
@@ -145,7 +149,7 @@ class KubernetesRuntime:
             generation=cached.generation,
             document=document,
             problems=problems,
-            not_allowed=self._ignored(document),
+            not_allowed=self._allowed.ignored(document),
             status=cached.read_status(),
             lock=cached.read_lock(),
             restores=self.cache.restores_of(cached),
@@ -288,7 +292,7 @@ class KubernetesRuntime:
 
     def read_document(self, cached: CachedCluster) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         """The document, or its problems, including fields that the installer does not allow."""
-        return self._read_allowed(cached)
+        return self._allowed.read(cached)
 
     def ready_of(
         self, cached: CachedCluster, status: BackupStatus
@@ -297,11 +301,6 @@ class KubernetesRuntime:
         (document, problems), now = self.read_document(cached), self._clock.now()
         result = assess(document, status, now, problems=problems)
         return ready_condition(result.findings, status, now), result.changes_at
-
-    def _ignored(self, document: OpenBaoCluster | None) -> tuple[str, ...]:
-        """Fields that have no effect, since the installer does not allow them."""
-        rules = document.spec.network.egress_rules if document else ()
-        return ("spec.network.egressRules",) if rules and not self._options.allowlist.egress_rules else ()
 
     # --- runs ----------------------------------------------------------------------------------
 
@@ -333,6 +332,7 @@ class KubernetesRuntime:
 
     def _cluster_gone(self, uid: str) -> None:
         self._refused.pop(uid, None)
+        self._allowed.forget(uid)
         self.refusals.forget(uid)
         self.writes.cluster_gone(uid)
         self._limit.remove(uid)
@@ -341,11 +341,3 @@ class KubernetesRuntime:
         self.counted.pop(uid, None)
         self.runs.forget_cluster(uid)
         self._gone(uid)
-
-
-def _read_allowed(
-    options: JobOptions, cached: CachedCluster
-) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
-    document, problems = cached.read_document()
-    refused = cluster_violations(document, options.allowlist) if document else ()
-    return (None, refused) if refused else (document, problems)

@@ -70,6 +70,7 @@ def settings_for(namespaces: Sequence[str]) -> kopf.OperatorSettings:
     settings.queueing.worker_limit = WORKERS
     settings.queueing.idle_timeout = LINGER
     settings.persistence.diffbase_storage = _NoMemory()
+    settings.persistence.progress_storage = kopf.MultiProgressStorage([])
     settings.peering.standalone = True
     settings.peering.clusterwide = not namespaces
     return settings
