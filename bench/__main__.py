@@ -30,7 +30,7 @@ from bench.usage.figures import processors_busy
 
 #: The options that change the plan, with their help.
 SIZES = {
-    "runs": f"rounds of each comparison ({FULL.runs}; fewer of long ones, unless this is given)",
+    "runs": f"rounds of each comparison ({FULL.runs}; of long ones 1 to {FULL.in_time}, unless given)",
     "times": "so many times the data in the cases backup, restore, verify and opening (1)",
     "clusters": f"of the cases operator and page ({FULL.clusters:,})",
     "due": "how many of the operator's clusters are due at once (1 of 10)",
@@ -99,14 +99,16 @@ def _plan(options: argparse.Namespace) -> Plan:
     def larger(loads: tuple[Load, ...]) -> tuple[Load, ...]:
         return tuple(replace(load, size=load.size * times) for load in loads)
 
+    restarts = options.runs or plan.operator.restarts
+    scale = replace(plan.operator, clusters=clusters, due=due, restarts=restarts)
     return replace(
         plan,
         runs=options.runs or plan.runs,
-        in_time=not options.runs,
+        in_time=0 if options.runs else plan.in_time,
         backups=larger(plan.backups),
         restores=larger(plan.restores),
         verify=plan.verify * times,
-        operator=replace(plan.operator, clusters=clusters, due=due, rest=options.rest or plan.operator.rest),
+        operator=replace(scale, rest=options.rest or scale.rest),
         clusters=options.clusters or plan.clusters,
         records=options.records or plan.records,
         recovered=options.records // 2 if options.records else plan.recovered,

@@ -60,7 +60,7 @@ AT_ONCE = 2000
 #: Objects on a page of a listing.
 PAGE = 1000
 #: Seconds for all rounds of the prune.
-PRUNING = 75
+PRUNING = 140
 #: If so many runs delete nothing, retention is broken.
 LONGEST_CYCLE = 150
 

@@ -36,6 +36,7 @@ class Scale(msgspec.Struct, frozen=True, kw_only=True):
     due: int
     rest: float
     run: float
+    restarts: int = 1
 
     @property
     def namespaces(self) -> int:
@@ -47,8 +48,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """Sizes in bytes, and how often."""
 
     runs: int
-    #: Whether long comparisons end with fewer rounds when their time is up.
-    in_time: bool = True
+    #: Long comparisons have up to so many rounds, as far as their time allows. 0: always `runs`.
+    in_time: int = 0
     backups: tuple[Load, ...]
     restores: tuple[Load, ...]
     #: How many backups are listed and pruned, and how many a run's retention keeps.
@@ -71,7 +72,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     def rounds(self, one: Callable[[], Result], seconds: float) -> list[Result]:
         """The results of `runs` rounds, or of as many as fit into so many seconds; at least one."""
         begun, results = time.monotonic(), [one()]
-        while len(results) < self.runs:
+        while len(results) < (self.in_time or self.runs):
             if self.in_time and (time.monotonic() - begun) * (1 + 1 / len(results)) > seconds:
                 break
             results.append(one())
@@ -81,11 +82,12 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 #: About half an hour on two cores. Vault gets less data: it compresses, which is slow.
 FULL = Plan(
     runs=3,
+    in_time=5,
     backups=(
-        Load(OPENBAO, 512 * MIB, seconds=180),
+        Load(OPENBAO, 512 * MIB, seconds=210),
         Load(OPENBAO, 128 * MIB, KIB),
         Load(VAULT, 64 * MIB),
-        Load(VAULT, 64 * MIB, KIB, seconds=65),
+        Load(VAULT, 64 * MIB, KIB, seconds=85),
     ),
     restores=(Load(OPENBAO, GIB), Load(VAULT, 512 * MIB)),
     listed=10_000,
@@ -93,7 +95,7 @@ FULL = Plan(
     memory=(256 * MIB, 8 * GIB),
     starts=15,
     verify=512 * MIB,
-    operator=Scale(clusters=10_000, due=1_000, rest=30, run=30),
+    operator=Scale(clusters=10_000, due=1_000, rest=30, run=30, restarts=5),
     clusters=10_000,
     records=100_000,
     history=30,

@@ -8,13 +8,13 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from bench.comparison import counted
+from bench.comparison import counted, timed
 from bench.operator.clusters import USER, Clusters, Job, Place
 from bench.operator.earlier import COMMIT, earlier_source, run_from
 from bench.operator.requests import Requests, in_words, succeeded
 from bench.plan import Scale
 from bench.report import Row, Section, seconds
-from bench.usage.figures import ContenderError
+from bench.usage.figures import ContenderError, Pair, Usage, median, processor, wall
 from bench.usage.processes import peak_memory, processor_seconds
 from tests.cluster.operator.program import Operator
 from tests.harness.kubernetes.control_plane import ControlPlane, Part
@@ -34,7 +34,8 @@ AT_REST, LOOKS, LOOK = 0.1, 8, 0.25
 MEANING = """\
 A real control plane has {clusters:,} clusters; pods are stand-ins. Watches and the Lease do not count as
 requests. The peer is the manager of commit {commit}, which computes no findings and has no allowlists. A
-manager also asks every few minutes whether etcd was restored: a short rest can miss that."""
+manager also asks every few minutes whether etcd was restored: a short rest can miss that.
+Rounds of the restart: {restarts}."""
 
 
 def operator(folder: Path, scale: Scale, say: Callable[[str], None]) -> Section:
@@ -78,7 +79,7 @@ class _Round:
                 self._operator.kill()
         self._operator.check_log()
         self._memory_and_errors()
-        meaning = MEANING.format(clusters=self._scale.clusters, commit=COMMIT)
+        meaning = MEANING.format(clusters=self._scale.clusters, commit=COMMIT, restarts=self._scale.restarts)
         return Section("The manager on Kubernetes", meaning, self.rows, self.notes)
 
     # --- the parts of it -----------------------------------------------------------------------
@@ -104,36 +105,41 @@ class _Round:
 
     def _restart(self) -> None:
         """With nothing to do: it lists and watches, and writes nothing."""
-        self._operator.stop()
         source = earlier_source(self._folder)
-        peer, of_peer = self._restart_of_peer(source) if source else (0.0, 0.0)
-        mine, used, writes = self._time_to_rest(self._operator)
+        ours: list[tuple[Usage, int]] = []
+        peers: list[Usage] = []
+        for _ in range(self._scale.restarts):
+            self._operator.stop()
+            peers += [self._restart_of_peer(source)] if source else []
+            ours.append(self._time_to_rest(self._operator))
+            self._note_memory()
+        mine = median((usage for usage, _ in ours), wall)
         # On a busy machine the manager may lose its Lease, and begin again.
         self._notice = max(self._notice, 2 * mine)
         what = "restart, until it rests"
-        if peer:
-            self.rows.append(Row(what, seconds(mine), seconds(peer), mine / peer, 1.0))
-            self.rows.append(Row("its CPU time", seconds(used), seconds(of_peer), used / of_peer))
+        if peers:
+            pairs = [Pair(usage, peer) for (usage, _), peer in zip(ours, peers, strict=True)]
+            self.rows += [timed(what, pairs, 1.0), timed("its CPU time", pairs, figure=processor)]
         else:
             self.rows.append(Row(what, seconds(mine), "", mine, unit=" s"))
             self.notes.append(f"The restart has no peer and no target: git has no commit {COMMIT} here.")
-        self.rows.append(counted("writes of a restart", writes, 0))
+        self.rows.append(counted("writes of a restart", max(writes for _, writes in ours), 0))
 
-    def _restart_of_peer(self, source: Path) -> tuple[float, float]:
-        """Its seconds until it rests, and its CPU time. It takes our statuses as they are."""
+    def _restart_of_peer(self, source: Path) -> Usage:
+        """What it uses until it rests. It takes our statuses as they are."""
         peer = run_from(source, self._clusters.operator(self._folder / "peer.log"))
         try:
-            took, used, writes = self._time_to_rest(peer)
+            usage, writes = self._time_to_rest(peer)
         finally:
             if peer.running:  # not `stop`: the defects in its log are history
                 peer.terminate()
                 peer.wait_ended()
         if writes:
             self.notes.append(f"The peer made {writes:,} writes, so its restart took longer than it should.")
-        return took, used
+        return usage
 
-    def _time_to_rest(self, manager: Operator) -> tuple[float, float, int]:
-        """Start a manager; the seconds until it rests, its CPU time, and its writes."""
+    def _time_to_rest(self, manager: Operator) -> tuple[Usage, int]:
+        """Start a manager; what it uses until it rests, and its writes."""
         mark, begun = len(self._requests), time.monotonic()
         manager.start()
         # It may be idle while it waits for the Lease or for a list.
@@ -142,7 +148,7 @@ class _Round:
         asked = self._requests.read(mark)
         self._say(f"at rest after {took:.1f} s and {in_words(asked)}")
         writes = sum(not each.is_quiet and each.verb not in ("list", "get") for each in asked)
-        return took, processor_seconds(_pid(manager)), writes
+        return Usage(0, took, processor_seconds(_pid(manager)), 0), writes
 
     def _rest(self) -> None:
         """Nothing is due."""
