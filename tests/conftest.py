@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
+from tests.harness import trust
 
 pytest_plugins = [
     "tests.random_order",
@@ -24,6 +25,8 @@ pytest_plugins = [
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 os.environ["GCE_METADATA_HOST"] = os.environ["GCE_METADATA_IP"] = "127.0.0.1:9"
 os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
+
+trust.distrust_public_authorities()
 
 # Dozens of Go programs share the cores. With one thread each they need a third less CPU time.
 os.environ["GOMAXPROCS"] = "1"

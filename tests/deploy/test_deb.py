@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from tests.deploy.rendering import ROOT
+from tests.harness import trust
 
 pytestmark = pytest.mark.servers
 
@@ -41,7 +42,7 @@ def run(*command: str | Path, **variables: str) -> str:
     done = subprocess.run(
         [str(word) for word in command],
         cwd=ROOT,
-        env=os.environ | variables,
+        env=trust.for_downloads() | variables,
         capture_output=True,
         text=True,
         check=False,

@@ -10,6 +10,8 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from tests.harness import trust
+
 #: Where root's programs are, which a PATH may leave out.
 PATH = os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin", "/sbin"))
 
@@ -58,7 +60,7 @@ def _apt_get(installer: str, packages: list[str]) -> str:
     for arguments in (["update"], ["install", "--yes", "--no-install-recommends", *packages]):
         done = subprocess.run(
             [installer, "--quiet", *arguments],
-            env=os.environ | {"DEBIAN_FRONTEND": "noninteractive"},
+            env=trust.for_downloads() | {"DEBIAN_FRONTEND": "noninteractive"},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import subprocess
@@ -10,6 +9,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+from tests.harness import trust
 from tests.harness.errors import HarnessError
 from tests.harness.wheels import FROM_LOCK
 
@@ -22,7 +22,7 @@ def environment() -> dict[str, str]:
     GOTOOLCHAIN=local: a toolchain that is too old is replaced by the pinned wheel, and never by Go's own
     download.
     """
-    return os.environ | {
+    return trust.for_downloads() | {
         "CGO_ENABLED": "0",
         "GOFLAGS": "-mod=readonly -buildvcs=false",
         "GOGC": "400",

@@ -1,0 +1,26 @@
+"""Tests trust no public CA: they talk to no public host, and each process would load those for 60 ms."""
+
+import json
+import os
+from pathlib import Path
+
+#: A certificate whose key was never kept. Some libraries refuse to work without any.
+_UNUSED = Path(__file__).with_name("unused_ca") / "ca.crt"
+_OF_TESTS = {"SSL_CERT_FILE": str(_UNUSED), "SSL_CERT_DIR": str(_UNUSED.parent)}
+#: Passes the machine's own values on to pytest's workers.
+_SAVED = "TESTS_TRUST_OF_MACHINE"
+
+
+def distrust_public_authorities() -> None:
+    """For this process, and those that it starts."""
+    own = {name: os.environ[name] for name in _OF_TESTS if name in os.environ}
+    os.environ.setdefault(_SAVED, json.dumps(own))
+    os.environ.update(_OF_TESTS)
+
+
+def for_downloads() -> dict[str, str]:
+    """The environment with the machine's own CAs."""
+    if _SAVED not in os.environ:
+        return dict(os.environ)
+    others = {name: value for name, value in os.environ.items() if name not in _OF_TESTS}
+    return others | json.loads(os.environ[_SAVED])
