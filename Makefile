@@ -25,7 +25,8 @@ BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j3 --output-sync=target
 # The tests on a control plane whose pods are played by a stand-in.
-WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/restores
+WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
+  $(addprefix tests/cluster/existing_operator/,test_documents.py test_later_releases.py test_moving.py)
 
 # Where somebody sets it, Python compiles every module anew at each start, and tests start thousands of programs.
 unexport PYTHONDONTWRITEBYTECODE

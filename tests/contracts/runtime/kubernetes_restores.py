@@ -274,7 +274,7 @@ def on_api_in_memory(_: pytest.FixtureRequest, _folder: Path) -> Iterator[OnApiI
 @contextmanager
 def on_kubernetes(request: pytest.FixtureRequest, _: Path) -> Iterator[OnKubernetes]:
     """The manager's on Kubernetes."""
-    plane: ControlPlane = request.getfixturevalue("control_plane")
+    plane: ControlPlane = request.getfixturevalue("plane_of_file")
     node: StandInNode = request.getfixturevalue("node_of_runs")
     with_our_crds(plane)
     stage = OnKubernetes(plane, node, f"restores-{abs(hash(request.node.nodeid)) % 0xFFFFFFFF:08x}")

@@ -146,16 +146,16 @@ class OnKubernetes:
 
 
 @pytest.fixture(scope="module")
-def node_of_runs(control_plane: ControlPlane) -> Iterator[StandInNode]:
+def node_of_runs(plane_of_file: ControlPlane) -> Iterator[StandInNode]:
     """Ends pods when a test requests it; until then they run."""
-    with StandInNode(control_plane, default=Hangs(), quick=True) as node:
+    with StandInNode(plane_of_file, default=Hangs(), quick=True) as node:
         yield node
 
 
 @contextmanager
 def on_kubernetes(request: pytest.FixtureRequest, _: Path) -> Iterator[OnKubernetes]:
     """The manager's on Kubernetes."""
-    plane: ControlPlane = request.getfixturevalue("control_plane")
+    plane: ControlPlane = request.getfixturevalue("plane_of_file")
     node: StandInNode = request.getfixturevalue("node_of_runs")
     with_our_crds(plane)
     stage = OnKubernetes(plane, node, f"runtime-{abs(hash(request.node.nodeid)) % 0xFFFFFFFF:08x}")

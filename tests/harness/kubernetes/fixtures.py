@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from tests.harness import build
 from tests.harness.certificates import Authority
-from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.kubernetes.control_plane import ControlPlane, Part
 from tests.harness.node import image, network
 from tests.harness.node import machine as node_machine
 from tests.harness.node.network import Network
@@ -67,6 +67,13 @@ def control_plane(
         pytestconfig.stash[_running]["control_plane"] = plane
         yield plane
         del pytestconfig.stash[_running]["control_plane"]
+
+
+@pytest.fixture(scope="module")
+def plane_of_file(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+    """A control plane for one file outside `tests/cluster`: at rest, it would cost 5 % of a core."""
+    with ControlPlane(tmp_path_factory.mktemp("plane"), parts=(Part.CONTROLLER_MANAGER,)) as plane:
+        yield plane
 
 
 @pytest.fixture(scope="session")

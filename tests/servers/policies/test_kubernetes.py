@@ -32,7 +32,7 @@ def trusting_openbao(
 
 @pytest.mark.parametrize("method", ["jwt", "kubernetes"])
 def test_the_commands_for_tokens_of_accounts(
-    control_plane: ControlPlane,
+    plane_of_file: ControlPlane,
     trusting_openbao: RaftCluster,
     site: Site,
     in_folder: FolderPlace,
@@ -45,8 +45,8 @@ def test_the_commands_for_tokens_of_accounts(
     file = site.secrets / "pod" / "token"
     printed.describe({"method": method, "mountPath": mount, "role": "least", "file": str(file)})
     # With Vault the plugin has to be there, which is no business of the script's.
-    account_logins.review_tokens(trusting_openbao, [], control_plane, account="nobody")
-    options = ("--issuer", control_plane.issuer, "--issuer-ca", str(control_plane.ca_file))
+    account_logins.review_tokens(trusting_openbao, [], plane_of_file, account="nobody")
+    options = ("--issuer", plane_of_file.issuer, "--issuer-ca", str(plane_of_file.ca_file))
     script = printed.script(*options)
     if method == "kubernetes":
         # That line is for a server in a pod, which knows its CA and has a token of its own.
@@ -56,15 +56,15 @@ def test_the_commands_for_tokens_of_accounts(
     printed.paste(script, tmp_path / "pasted")
     if method == "kubernetes":
         # A server elsewhere is told where the API server is, and how to ask it.
-        account_logins.review_tokens(trusting_openbao, [], control_plane, account="nobody", mount=mount)
-    control_plane.create_service_account(ACCOUNT)
-    control_plane.create_service_account("stranger")
+        account_logins.review_tokens(trusting_openbao, [], plane_of_file, account="nobody", mount=mount)
+    plane_of_file.create_service_account(ACCOUNT)
+    plane_of_file.create_service_account("stranger")
     before = tokens(trusting_openbao)
-    site.secret("pod", token=control_plane.token(ACCOUNT, audience=AUDIENCE))
+    site.secret("pod", token=plane_of_file.token(ACCOUNT, audience=AUDIENCE))
     ended = printed.back_up()
     assert (ended.code, ended.result["warnings"]) == (0, []), ended.err
     assert tokens(trusting_openbao) == before
     for account, audience in (("stranger", AUDIENCE), (ACCOUNT, "another")):
-        site.secret("pod", token=control_plane.token(account, audience=audience))
+        site.secret("pod", token=plane_of_file.token(account, audience=audience))
         ended = printed.back_up()
         assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
