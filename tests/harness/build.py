@@ -41,6 +41,8 @@ FREE = 3 << 30
 LDFLAGS = "-s -w "
 #: No inlining and no debug information: a build takes longer than all that its server ever computes.
 GCFLAGS = "all=-l -dwarf=false"
+#: Google's libraries then leave out a quarter of fake-gcs-server's sources, which it never calls.
+TAGS = "disable_grpc_modules,grpcnotrace"
 
 
 @dataclass(frozen=True)
@@ -53,7 +55,7 @@ class Target:
 
     def stamp(self) -> str:
         """A digest of all that the binary depends on."""
-        digest = hashlib.sha256(f"1|{self.package}|{GCFLAGS}|{LDFLAGS}|".encode())
+        digest = hashlib.sha256(f"1|{self.package}|{TAGS}|{GCFLAGS}|{LDFLAGS}|".encode())
         folder = MODULES / self.module
         for file in [folder / "go.mod", folder / "go.sum", *sorted(folder.glob("*.go"))]:
             if file.exists():  # a module without dependencies has no sums
@@ -65,7 +67,7 @@ class Target:
         module = MODULES / self.module
         go = toolchain.find_go(toolchain.wanted_version(module / "go.mod"), folder.parent, say)
         require_space(folder, FREE, self.name)
-        flags = ("-gcflags", GCFLAGS, "-ldflags", LDFLAGS)
+        flags = ("-tags", TAGS, "-gcflags", GCFLAGS, "-ldflags", LDFLAGS)
         return [str(go), "build", "-v", *flags, "-o", str(fresh), self.package], module
 
 

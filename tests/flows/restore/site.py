@@ -7,6 +7,7 @@ import json
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from typing import Any, cast
 
 from msgspec.structs import replace
@@ -38,6 +39,7 @@ QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=5, settle_wait=6
 PLACE = BackupLocation(target=Target(bucket="bucket"), prefix=PREFIX)
 
 
+@cache
 def snapshot(
     number: int,
     *,
