@@ -45,6 +45,16 @@ def test_a_request_that_meets_the_end_of_a_kept_connection_is_sent_again():
         assert (len(server.requests), server.connections) == (5, 3)
 
 
+@pytest.mark.parametrize(("status", "connections"), [(404, 1), (429, 2), (503, 2)])
+def test_a_retry_may_reach_another_node(status, connections):
+    """A balancer chooses one for each connection."""
+    kept = KeptLink(lambda: 0)
+    with HttpServer(lambda _: HttpResponse(status)) as server:
+        for _ in range(2):
+            _get(kept, server.url)
+        assert server.connections == connections
+
+
 def test_a_timeout_is_not_waited_for_twice():
     """Retries are the caller's decision."""
     kept, tries = KeptLink(lambda: 0), []

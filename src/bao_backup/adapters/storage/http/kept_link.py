@@ -15,6 +15,8 @@ from bao_backup.core.errors.storage import StorageError
 
 #: Seconds for which an idle connection is trusted. Later, a firewall may have dropped it without a word.
 IDLE = 2.0
+#: After these, a retry gets a new connection: behind a balancer, another node may be well.
+_TRY_ELSEWHERE = frozenset({408, 429, *range(500, 600)})
 
 
 class _Idle(NamedTuple):
@@ -59,7 +61,10 @@ class KeptLink:
         except BaseException:
             link.close()
             raise
-        self._idle.append(_Idle(link, timeout, self._now()))
+        if answer.status in _TRY_ELSEWHERE:
+            link.close()
+        else:
+            self._idle.append(_Idle(link, timeout, self._now()))
         return answer
 
 
