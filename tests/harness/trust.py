@@ -1,4 +1,4 @@
-"""Tests trust no public CA: they talk to no public host, and each process would load those for 60 ms."""
+"""Tests trust no public CA: their servers are on this machine, and loading those costs 60 ms."""
 
 import json
 import os
@@ -18,9 +18,17 @@ def distrust_public_authorities() -> None:
     os.environ.update(_OF_TESTS)
 
 
+def trust_as_the_machine() -> None:
+    """Undo that, for a store that a person names."""
+    own = for_downloads()
+    for name in os.environ.keys() - own.keys():
+        del os.environ[name]
+    os.environ.update(own)
+
+
 def for_downloads() -> dict[str, str]:
     """The environment with the machine's own CAs."""
     if _SAVED not in os.environ:
         return dict(os.environ)
-    others = {name: value for name, value in os.environ.items() if name not in _OF_TESTS}
+    others = {name: value for name, value in os.environ.items() if name not in (*_OF_TESTS, _SAVED)}
     return others | json.loads(os.environ[_SAVED])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 
@@ -10,6 +9,7 @@ import pytest
 from tests.contracts.storage.named_store import InFolder
 from tests.contracts.storage.operations import KEY
 from tests.contracts.storage.streaming import ROOT
+from tests.harness import trust
 
 from bao_backup.ports import Store
 
@@ -18,11 +18,12 @@ def run_suite(minio, bucket, keys, tests, cache):
     """Some of the tests, as `make test-store` runs them."""
     url = f"s3://{bucket}/mine?endpoint={minio.url}"
     given = {"AWS_ACCESS_KEY_ID": keys.access_key, "AWS_SECRET_ACCESS_KEY": keys.secret_key}
+    given |= {"SSL_CERT_FILE": str(minio.ca_file)} if minio.ca_file else {}
     command = [sys.executable, "-m", "pytest", "tests/contracts/storage/test_store.py", "-k", tests]
     return subprocess.run(
         [*command, f"--store={url}", "-o", f"cache_dir={cache}"],
         cwd=ROOT,
-        env=os.environ | given,
+        env=trust.for_downloads() | given,
         capture_output=True,
         text=True,
         check=False,
@@ -49,6 +50,15 @@ def test_the_bucket_is_as_before(minio, bucket, tmp_path):
     assert f"s3://{bucket}/mine/bao-backup-test-" in ended.stdout
     assert sorted(minio.root.keys_in(bucket)) == there
     assert len(minio.root.uploads(bucket)) == 1
+
+
+@pytest.mark.servers
+def test_the_machines_authorities_count(minio_tls, tmp_path):
+    """All other tests trust none of them."""
+    minio_tls.root.make_bucket("named")
+    ended = run_suite(minio_tls, "named", minio_tls.root.keys, "test_create_twice", tmp_path)
+    minio_tls.root.remove_bucket("named")
+    assert ended.returncode == 0, ended.stdout + ended.stderr
 
 
 @pytest.mark.servers
