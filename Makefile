@@ -18,11 +18,13 @@
 # make drawings  draw the pictures of the pages anew from docs/images/*.dot (needs graphviz)
 # make news    print the news fragments as the next release will show them
 # make lock    pin the newest allowed versions of everything
-# The system's Python if it will do: pyenv builds its own without optimisation, and they take a quarter longer.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib' 2>/dev/null && echo /usr/bin/python3 || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
+# The environment's own Python, or else the system's: pyenv builds without optimisation, which costs a quarter.
+USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
+PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
+  $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j3 --output-sync=target
 # The tests on a control plane whose pods are played by a stand-in.
 WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
@@ -160,7 +162,7 @@ $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 	  || { echo "bao-backup needs Python 3.11 or later; name one: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
-	@$(PYTHON) -m venv --clear $(VENV)
+	@$(PYTHON) -m venv $(VENV)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
 	@$(BIN)/python -m tests.harness.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .

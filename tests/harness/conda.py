@@ -89,8 +89,7 @@ class NewestPython:
         """The command that installs them into the folder `fresh`, and where to run it."""
         del say
         shutil.rmtree(fresh, ignore_errors=True)
-        python = ("--python", str(folder / self.programs.name / "bin/python3"))
-        return installer.command(self.lock, *python, "--only-binary=:all:", "--target", str(fresh)), ROOT
+        return installer.command(self.lock, fresh, folder / self.programs.name / "bin/python3"), ROOT
 
 
 def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None:

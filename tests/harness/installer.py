@@ -1,44 +1,43 @@
-"""Installs a lock with uv, which takes seconds where pip takes a minute.
+"""Installs a lock: with uv, which takes seconds where pip takes a minute, or else with pip.
 
-python -m tests.harness.installer LOCK [OPTION ...]    the options are those of `uv pip install`
+python -m tests.harness.installer LOCK [FOLDER [PYTHON]]    without FOLDER, into this Python's environment
 """
 
-import ast
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 #: What a lock pins, and nothing else.
-FROM_LOCK = ("--quiet", "--no-config", "--system-certs", "--require-hashes", "--no-deps")
-#: uv does not read pip's settings. These are the ones that a machine behind a mirror needs.
-_VARIABLES = {"index-url": "UV_DEFAULT_INDEX", "cert": "SSL_CERT_FILE", "proxy": "HTTPS_PROXY"}
+_FROM_LOCK = ("--quiet", "--require-hashes", "--no-deps")
+#: Settings of pip that say where packages come from. uv does not read them.
+_OWN_SOURCE = re.compile(r"^[^=]*(index|proxy)[^=]*=", re.MULTILINE)
 
 
-def command(lock: Path, *options: str) -> list[str]:
-    """The command that installs `lock`; it must run in the project's folder."""
-    return [sys.executable, "-m", __name__, str(lock), *options]
+def command(*words: Path) -> list[str]:
+    """The command with these arguments; it must run in the project's folder."""
+    return [sys.executable, "-m", __name__, *map(str, words)]
 
 
-def settings_of_pip() -> dict[str, str]:
-    """The settings of pip as variables for uv; an address may hold a password, so none is an argument."""
-    asked = [sys.executable, "-m", "pip", "config", "list"]
-    lines = subprocess.run(asked, capture_output=True, text=True, check=True).stdout.splitlines()
-    settings = dict(line.split("=", 1) for line in lines)
-    return {
-        variable: ast.literal_eval(settings[f"{section}.{name}"])
-        for section in ("global", "install", ":env:")  # a later one wins
-        for name, variable in _VARIABLES.items()
-        if f"{section}.{name}" in settings
-    }
+def pip_has_own_source() -> bool:
+    """Whether pip is told to use a mirror, a proxy, or no index."""
+    asked, loud = [sys.executable, "-m", "pip", "config", "list"], os.environ | {"PIP_QUIET": "0"}
+    settings = subprocess.run(asked, env=loud, capture_output=True, text=True, check=True).stdout
+    return bool(_OWN_SOURCE.search(settings))
 
 
-def main(lock: str, *options: str) -> None:
-    """Become uv. Without `--python`, it installs for this Python."""
-    uv = str(Path(sys.executable).with_name("uv"))
-    variables = settings_of_pip() | os.environ | {"UV_PYTHON": sys.executable, "UV_PYTHON_DOWNLOADS": "never"}
-    os.execve(uv, [uv, "pip", "install", *FROM_LOCK, *options, "-r", lock], variables)
+def main(lock: str, folder: str = "", python: str = sys.executable) -> int:
+    """Install it; returns the exit status."""
+    options = [*_FROM_LOCK, *(("--only-binary=:all:", "--target", folder) if folder else ()), "-r", lock]
+    if not pip_has_own_source():
+        uv = [str(Path(sys.executable).with_name("uv")), "--no-config", "--system-certs", "pip", "install"]
+        if subprocess.run([*uv, "--python", python, *options], check=False).returncode == 0:
+            return 0
+        print("uv failed: trying pip", file=sys.stderr)
+    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", python, "install"]
+    return subprocess.run([*pip, "--no-compile", *options], check=False).returncode
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    sys.exit(main(*sys.argv[1:]))

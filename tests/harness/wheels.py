@@ -64,7 +64,7 @@ class PythonProgram:
         del say
         require_space(folder, FREE, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
-        return installer.command(self.lock, "--only-binary=:all:", "--target", str(fresh)), ROOT
+        return installer.command(self.lock, fresh), ROOT
 
 
 @dataclass(frozen=True)
