@@ -29,7 +29,7 @@ from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.ports import Store
 
-#: The size of a batch. If a prune is killed, at most this many backups lose their receipts.
+#: The size of a batch. If a prune is killed, the backups of the batches under way lose their receipts.
 BATCH = 50
 #: Each batch costs three listings. So after so many deletions without a failure, batches have this size.
 #: It still fits the short page of a listing.
