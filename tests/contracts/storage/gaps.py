@@ -13,6 +13,8 @@ _FOLDERS = "a folder with objects reads as an empty object"
 #: These store a part that was on its way when its upload was aborted, and list the upload again. It takes a
 #: race, so no test can expect it. Amazon allows it: S3 API Reference, "AbortMultipartUpload".
 KEEP_LATE_PARTS = {"versitygw"}
+#: These check the condition of a write and store it without a lock, so two writers can both pass.
+CHECK_WITHOUT_LOCK = {"moto"}
 
 MINIO_GAPS = {"test_replace_what_was_deleted": "it ignores If-Match of a write where there is no object"}
 S3_GAPS: Mapping[str, Mapping[str, str]] = {

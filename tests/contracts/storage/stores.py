@@ -8,7 +8,7 @@ from itertools import count
 from pathlib import Path
 
 import pytest
-from tests.contracts.storage.gaps import KEEP_LATE_PARTS, MINIO_GAPS, S3_GAPS
+from tests.contracts.storage.gaps import CHECK_WITHOUT_LOCK, KEEP_LATE_PARTS, MINIO_GAPS, S3_GAPS
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
@@ -45,6 +45,8 @@ class Place:
     gaps: Mapping[str, str] = field(default_factory=dict)
     #: Whether a part that arrives after the abort of its upload stays, until a sweep.
     keeps_late_parts: bool = False
+    #: Whether simultaneous conditional writes can both succeed.
+    checks_without_lock: bool = False
 
 
 def in_memory(_request: pytest.FixtureRequest) -> Place:
@@ -111,6 +113,7 @@ def in_s3_server(name: str) -> Callable[[pytest.FixtureRequest], Place]:
             many=1_050,
             gaps=S3_GAPS[name],
             keeps_late_parts=name in KEEP_LATE_PARTS,
+            checks_without_lock=name in CHECK_WITHOUT_LOCK,
         )
 
     return opened

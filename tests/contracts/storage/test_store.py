@@ -184,7 +184,8 @@ def test_creates_at_once(place: Place) -> None:
     """Of simultaneous creates exactly one succeeds."""
     assert place.traits.exclusive_create
     written = winners(lambda body: place.store.create(KEY, body), ObjectExistsError)
-    assert written == [read(place.store)]
+    assert read(place.store) in written
+    assert len(written) == 1 or place.checks_without_lock
 
 
 def test_create_empty(store: Store) -> None:
@@ -233,7 +234,8 @@ def test_replaces_at_once(place: Place) -> None:
     place.store.create(KEY, b"first")
     seen = place.store.head(KEY)
     written = winners(lambda body: place.store.replace(seen, body), ObjectChangedError)
-    assert written == [read(place.store)]
+    assert read(place.store) in written
+    assert len(written) == 1 or place.checks_without_lock
 
 
 # --- get and head ------------------------------------------------------------------------------
