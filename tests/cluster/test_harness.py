@@ -304,7 +304,7 @@ def test_the_image_runs_the_program(control_plane: ControlPlane, operator_image:
     control_plane.apply(job("program", operator_image, args=["--version"]))
     assert jobs.condition(jobs.ended(control_plane, "program"), "Complete")
     assert control_plane.kubectl("logs", "job/program").startswith("bao-backup, version ")
-    imports = ["/opt/bao-backup/bin/python", "-c", "import kopf, kubernetes_asyncio, obstore, ssl, sqlite3"]
+    imports = ["/opt/bao-backup/bin/python", "-c", "import kubernetes_asyncio, obstore, ssl, sqlite3"]
     run(control_plane, job("libraries", operator_image, command=imports))
 
 

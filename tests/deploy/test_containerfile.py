@@ -177,7 +177,7 @@ def test_an_image_for_runs_lacks_the_libraries_of_the_operator_alone() -> None:
     everything, runs = lock_of("run.lock"), lock_of("executor.lock")
     assert runs == {requirement: everything[requirement] for requirement in runs}
     without = {requirement.split("==")[0] for requirement in everything.keys() - runs.keys()}
-    assert {"kopf", "kubernetes-asyncio"} <= without
+    assert {"aiohttp", "kubernetes-asyncio"} <= without
 
 
 @pytest.mark.servers

@@ -7,39 +7,30 @@ import io
 
 import pytest
 from aiohttp import web
-from kubernetes_asyncio.client import Configuration
 from tests.adapters.kubernetes.api.in_memory import ApiInMemory, client_of, served
 from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, cluster
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.runtime import watch
 from bao_backup.adapters.system import SystemClock
-from bao_backup.managers.leader import DataRestoredError, ListAgainError, OperatorLeader
+from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
-
-#: By group; kopf looks for the last one, though it does not watch it.
-PLURALS = {
-    "openbao.org": ["openbaoclusters", "openbaorestores"],
-    "kubebao.org": ["openbaoclusters", "openbaorestores"],
-    "batch": ["jobs"],
-    "apiextensions.k8s.io": ["customresourcedefinitions"],
-}
-
 
 #: How long anything may take, in seconds.
 PATIENCE = 120
 
 
 class WatchedApi:
-    """Discovery and watches besides the objects: a watch is silent, and ends with its CRD."""
+    """Watches besides the objects: a watch is silent, and ends with its CRD."""
 
     def __init__(self) -> None:
         self.objects = ApiInMemory()
         #: Whether the CRD of clusters is installed.
         self.installed = True
         self.watched = 0
+        #: Whether a watch of clusters ends at once with 410, until the next list.
+        self.expired = False
         #: The groups whose CRDs are not installed.
         self.missing = {"kubebao.org"}
 
@@ -48,34 +39,16 @@ class WatchedApi:
         parts = [part for part in request.path.split("/") if part]
         if self.missing & set(parts):
             return web.json_response(failure(404), status=404)
-        if len(parts) < 4:
-            return web.json_response(self._discovery(parts))
         if parts[-1] == CLUSTERS[1] and not self.installed:
             return web.json_response(failure(404, message="404 page not found"), status=404)
         if request.query.get("watch") == "true":
             return await self._watch(request, parts[-1])
+        self.expired = False
         return await self.objects.handle(request)
 
-    def _discovery(self, parts: list[str]) -> dict[str, object]:
-        """The answer at /api, /api/v1, /apis or /apis/GROUP/VERSION."""
-        if parts[-1] == "api":
-            return {"versions": ["v1"]}
-        if parts[-1] == "apis":
-            return {"groups": [self._group(name) for name in PLURALS if name not in self.missing]}
-        plurals = PLURALS[parts[1]] if parts[0] == "apis" else ["namespaces"]
-        return {"resources": [self._resource(name) for name in plurals]}
-
-    def _group(self, name: str) -> dict[str, object]:
-        number = "v1alpha1" if name.endswith("bao.org") else "v1"
-        version = {"groupVersion": f"{name}/{number}", "version": number}
-        return {"name": name, "versions": [version], "preferredVersion": version}
-
-    def _resource(self, plural: str) -> dict[str, object]:
-        kind = plural.removesuffix("s").capitalize()
-        verbs = ["get", "list", "watch", "patch"]
-        return {"name": plural, "singularName": "", "namespaced": True, "kind": kind, "verbs": verbs}
-
     async def _watch(self, request: web.BaseRequest, plural: str) -> web.StreamResponse:
+        if self.expired and plural == CLUSTERS[1]:
+            return web.json_response(failure(410), status=410)
         response = web.StreamResponse()
         await response.prepare(request)
         if plural != CLUSTERS[1]:
@@ -94,13 +67,10 @@ async def until(what: object) -> None:
             await asyncio.sleep(0.02)
 
 
-def leader_of(
-    client: KubernetesApi, url: str, log: io.StringIO, *, check_data_every: float = 300
-) -> OperatorLeader:
+def leader_of(client: KubernetesApi, log: io.StringIO, *, check_data_every: float = 300) -> OperatorLeader:
     """A leader that manages one namespace."""
     return OperatorLeader(
         client,
-        Configuration(host=url),
         [NAMESPACE],
         options=JobOptions(image="registry.example/bao-backup:1"),
         clock=SystemClock(),
@@ -117,7 +87,7 @@ def test_older_data_of_the_api_server_end_it() -> None:
 
     async def whole() -> None:
         async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
-            leader = leader_of(client, url, io.StringIO(), check_data_every=0.05)
+            leader = leader_of(client, io.StringIO(), check_data_every=0.05)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
             await until(lambda: api.watched == 1)
@@ -139,7 +109,7 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
 
     async def whole() -> None:
         async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
-            leader = leader_of(client, url, log)
+            leader = leader_of(client, log)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
             await until(lambda: api.watched == 1)
@@ -162,18 +132,18 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
 
 
 def test_a_cluster_that_is_deleted_before_the_watch_begins(monkeypatch) -> None:
-    """No event tells it. The manager rests, so no refused write tells it either."""
-    monkeypatch.setattr(watch, "LISTED_WITHIN", 0.1)
+    """Its event has expired. The manager rests, so no refused write tells it either."""
     monkeypatch.setattr("bao_backup.managers.leader.SETTLE", 0.1)
     api = WatchedApi()
     api.objects.put(CLUSTERS, cluster())
 
     async def whole() -> None:
         async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
-            leader = leader_of(client, url, io.StringIO())
+            leader = leader_of(client, io.StringIO())
             await leader.begin()
             await leader.source.reconcile(api.objects.all(CLUSTERS)[0]["metadata"]["uid"])
             api.objects.remove(CLUSTERS, NAMESPACE, NAME)
+            api.expired = True
             assert len(leader.figures()) == 1
             writes = api.objects.asked("PATCH")
             managing = asyncio.create_task(leader.manage())
@@ -186,20 +156,23 @@ def test_a_cluster_that_is_deleted_before_the_watch_begins(monkeypatch) -> None:
     asyncio.run(whole())
 
 
-def test_a_group_that_is_installed_later_ends_it() -> None:
-    """A new leader then lists and watches both groups."""
-    api = WatchedApi()
+def test_a_group_that_is_installed_later_is_watched(monkeypatch) -> None:
+    """The log says so."""
+    monkeypatch.setattr("bao_backup.managers.leader.SETTLE", 0.1)
+    api, log = WatchedApi(), io.StringIO()
     api.objects.put(CLUSTERS, cluster())
 
     async def whole() -> None:
         async with served(api.handle) as url, client_of(url, seconds=PATIENCE) as client:
-            leader = leader_of(client, url, io.StringIO(), check_data_every=0.05)
+            leader = leader_of(client, log, check_data_every=0.05)
             await leader.begin()
             managing = asyncio.create_task(leader.manage())
             await until(lambda: api.watched == 1)
             api.missing.clear()
-            async with asyncio.timeout(PATIENCE):
-                with pytest.raises(ListAgainError, match=r"kubebao\.org/v1alpha1 are served now"):
-                    await managing
+            await until(lambda: api.watched == 2)
+            assert not managing.done()
+            managing.cancel()
+            await asyncio.gather(managing, return_exceptions=True)
 
     asyncio.run(whole())
+    assert log.getvalue().count("CrdInstalled: openbaoclusters of kubebao.org/v1alpha1 are served now") == 1

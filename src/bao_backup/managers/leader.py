@@ -7,9 +7,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from functools import partial
 
-from kubernetes_asyncio.client import Configuration
-
-from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, Kind, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer
 from bao_backup.adapters.kubernetes.cache.restores import Place
@@ -18,9 +16,9 @@ from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRes
 from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.kubernetes.runtime.stuck_jobs import RunWatch
-from bao_backup.adapters.kubernetes.runtime.watch import watch
+from bao_backup.adapters.kubernetes.runtime.watch import Watches
 from bao_backup.core.errors.base import BaoBackupError, InternalError
-from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesMissingError
+from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
@@ -36,7 +34,7 @@ AT_ONCE = 32
 #: How often to check runs that may be stuck, in seconds.
 CHECK_RUNS_EVERY = 5.0
 #: The delay before everything is listed again, in seconds: usually several watches are lost together.
-SETTLE = 2.0
+SETTLE = 1.0
 #: The watches begin after this number of seconds without a finished reconciliation.
 CATCH_UP_STEP = 0.25
 FIRST_PAUSE, LONGEST_PAUSE = 1.0, 30.0
@@ -47,16 +45,11 @@ RETRY_REFUSED_AFTER = 60.0
 CHECK_DATA_EVERY = 300.0
 
 
-class ListAgainError(Exception):
-    """The watches miss changes, so a new leader must list everything. The message has the cause."""
-
-    reason = "CrdInstalled"
-
-
-class DataRestoredError(ListAgainError):
+class DataRestoredError(Exception):
     """The API server's data are older than before, as after a restore of etcd.
 
-    Open watches report nothing until the versions have caught up, which may take days.
+    Open watches report nothing until the versions have caught up, which may take days. So a new
+    leader must list everything.
     """
 
     reason = "DataRestored"
@@ -67,7 +60,6 @@ class OperatorLeader:
 
     Args:
         api: the API server.
-        configuration: the connection to it, for the watches.
         namespaces: the namespaces to manage. Empty: all.
         options: the options of all Jobs.
         clock: the time.
@@ -79,7 +71,6 @@ class OperatorLeader:
     def __init__(
         self,
         api: KubernetesApi,
-        configuration: Configuration,
         namespaces: Sequence[str],
         *,
         options: JobOptions,
@@ -89,14 +80,12 @@ class OperatorLeader:
         check_data_every: float = CHECK_DATA_EVERY,
     ) -> None:
         self._api = api
-        self._configuration = configuration
         self._namespaces = tuple(namespaces)
         self._clock = clock
         self._log = log
         self._relist_requested = asyncio.Event()
         self._retry_refused: asyncio.TimerHandle | None = None
         self._check_data_every = check_data_every
-        self._watched: frozenset[Kind] = frozenset()
         self._runtime = KubernetesRuntime(
             api,
             clock=clock,
@@ -184,49 +173,46 @@ class OperatorLeader:
     async def begin(self) -> None:
         """List everything, before anything is decided."""
         await self._list()
-        self._watched = self._runtime.cache.kinds
         self.source.complete = True
         where = ", ".join(self._namespaces) if self._namespaces else "all namespaces"
         self._log.write(f"managing {count_in_words(len(self._runtime.cache.clusters), 'cluster')} in {where}")
         self._clusters.alive_at = self._restores.alive_at = self._clock.monotonic()
 
     async def manage(self) -> None:
-        """Manage until a signal ends the watches, or this is cancelled.
+        """Manage until this is cancelled.
 
-        Raises ListAgainError when everything must be listed anew, by another leader.
+        Raises DataRestoredError when everything must be listed anew, by another leader.
         """
         never = asyncio.Event()
         try:
             async with asyncio.TaskGroup() as tasks:
-                others = [
-                    tasks.create_task(self._clusters.run(never)),
-                    tasks.create_task(self._restores.run(never)),
-                    tasks.create_task(self._check_runs()),
-                    tasks.create_task(self._relist_on_request()),
-                    tasks.create_task(self._check_data()),
-                ]
-                await self._watch()
-                for task in others:
-                    task.cancel()
+                tasks.create_task(self._clusters.run(never))
+                tasks.create_task(self._restores.run(never))
+                tasks.create_task(self._check_runs())
+                tasks.create_task(self._check_data())
+                await self._watch(tasks)
         except ExceptionGroup as group:
             raise group.exceptions[0] from group
 
-    async def _watch(self) -> None:
-        """Watch until a signal comes. If a CRD is deleted, wait until it is installed again.
+    async def _watch(self, tasks: asyncio.TaskGroup) -> None:
+        """Watch what was listed, and list again on request.
 
         With new clusters, the watches begin after the first reconciliations: each written status is an event.
         """
-        if not all(cached.is_remembered for cached in self._runtime.cache.clusters.values()):
+        cache = self._runtime.cache
+        if not all(cached.is_remembered for cached in cache.clusters.values()):
             await self._clusters.caught_up(CATCH_UP_STEP)
+        watches = Watches(self._api, cache, self._relist_requested.set, partial(self._log_error, ""))
+        known = set(cache.kinds)
         while True:
-            try:
-                relist, self._watched = self._relist_requested.set, self._runtime.cache.kinds
-                await watch(self._runtime.cache, self._configuration, self._namespaces, relist)
-            except KubernetesMissingError:
-                await asyncio.sleep(FIRST_PAUSE)
-                await self._list()  # reports the CRD that is missing
-            else:
-                return
+            watches.follow(tasks)
+            await self._relist_requested.wait()
+            await asyncio.sleep(SETTLE)
+            self._relist_requested.clear()
+            await self._list()
+            for version, plural in sorted(cache.kinds - known):
+                self._log.write(f"{plural} of {version} are served now", reason="CrdInstalled", warning=True)
+            known |= cache.kinds
 
     async def _check_runs(self) -> None:
         run_watch = RunWatch(self._api, self._runtime, self._clock)
@@ -246,7 +232,7 @@ class OperatorLeader:
             await asyncio.sleep(self._check_data_every)
             try:
                 await self._check_kinds()
-                kind = next(each for each in CLUSTER_KINDS if each in self._watched)
+                kind = next(each for each in CLUSTER_KINDS if each in self._runtime.cache.kinds)
                 version = await self._api.data_version(kind, next(iter(self._namespaces), ""))
             except KubernetesError as error:
                 self._log_error("", error)
@@ -257,18 +243,9 @@ class OperatorLeader:
 
     async def _check_kinds(self) -> None:
         """Have everything listed again if a kind is installed that is not watched."""
-        for kind in sorted({*CLUSTER_KINDS, *RESTORE_KINDS} - self._watched):
+        for kind in sorted({*CLUSTER_KINDS, *RESTORE_KINDS} - self._runtime.cache.kinds):
             if await self._api.serves(kind):
                 self._relist_requested.set()
-
-    async def _relist_on_request(self) -> None:
-        while True:
-            await self._relist_requested.wait()
-            await asyncio.sleep(SETTLE)
-            self._relist_requested.clear()
-            await self._list()
-            if new := sorted(self._runtime.cache.kinds - self._watched):
-                raise ListAgainError(f"{new[0][1]} of {new[0][0]} are served now")
 
     async def _list(self) -> None:
         """List everything; repeats until the API server answers."""

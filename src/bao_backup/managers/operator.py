@@ -18,7 +18,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.core.values import Value
 from bao_backup.managers.health import HealthBoard
-from bao_backup.managers.leader import ListAgainError, OperatorLeader
+from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 
@@ -108,31 +108,25 @@ class KubernetesManager:
 
         `beside` is entered for as long as the API server's client is open.
         """
-        self._log.capture("kopf", "kubernetes_asyncio", "aiohttp", "asyncio")
+        self._log.capture("kubernetes_asyncio", "aiohttp", "asyncio")
+        for number in (signal.SIGTERM, signal.SIGINT):
+            asyncio.get_running_loop().add_signal_handler(number, self._stop.set)
         async with open_client(self._configuration) as client, AsyncExitStack() as stack:
             api = KubernetesApi(client)
             stack.enter_context(beside(api))
             try:
                 while not self._stop.is_set():
-                    self._handle_signals()
                     try:
                         if self._lease_names is None:
                             await self._unless_stopped(self._lead(api, None))
                         else:
                             await self._take_part(api, self._lease_names)
-                    except* ListAgainError as causes:
-                        for cause in causes.exceptions:
-                            reason = getattr(cause, "reason", ListAgainError.reason)
-                            message = f"{cause}: everything is listed again"
-                            self._log.write(message, reason=reason, warning=True)
+                    except* DataRestoredError as causes:
+                        message = f"{causes.exceptions[0]}: everything is listed again"
+                        self._log.write(message, reason=DataRestoredError.reason, warning=True)
             except ExceptionGroup as group:
                 raise group.exceptions[0] from group
         self._log.write("stopped; runs under way continue")
-
-    def _handle_signals(self) -> None:
-        """Install the handlers again: kopf replaces them while it runs."""
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, self._stop.set)
 
     async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
         """Do the work until it is done or a signal comes."""
@@ -197,7 +191,6 @@ class KubernetesManager:
         """Manage until the Lease is lost or a signal comes."""
         leading = OperatorLeader(
             api,
-            self._configuration,
             self._namespaces,
             options=self._options,
             clock=self._clock,
@@ -206,14 +199,12 @@ class KubernetesManager:
         )
         try:
             async with asyncio.TaskGroup() as tasks:
-                keeping = tasks.create_task(self._keep(lease)) if lease is not None else None
+                if lease is not None:
+                    tasks.create_task(self._keep(lease))
                 self.health.source = leading.source
                 await leading.begin()
                 self._leading = leading
                 await leading.manage()
-                self._stop.set()  # a signal ended the watches
-                if keeping is not None:
-                    keeping.cancel()
         finally:
             self._leading = self.health.source = None
 

@@ -162,19 +162,20 @@ def test_lost_request(shared_site: Site, operator: Operator) -> None:
     assert operator.running
 
 
-def test_lost_deletion(shared_site: Site, operator: Operator) -> None:
-    """A cluster of whose deletion no event came is forgotten when the watch is opened again."""
+@pytest.mark.parametrize("end", ["end", "expire"])
+def test_lost_deletion(shared_site: Site, operator: Operator, end: str) -> None:
+    """A cluster of whose deletion no event came is forgotten: by the next watch, or by a list after a 410."""
     site = shared_site
-    site.add("stays")
+    site.add(f"stays-{end}")
     site.add("goes")
-    site.until("both to be known", lambda: site.backup("stays") and site.backup("goes"))
+    site.until("both to be known", lambda: site.backup(f"stays-{end}") and site.backup("goes"))
     loss = lose_events(site, "openbaoclusters")
     site.delete(f"{CLUSTERS.format(site.namespace)}/goes")
     site.until("its event", lambda: lost(loss, "goes"))
     assert "goes" in told_of(operator)
-    assert site.proxy.end_watches(loss.match) == 1
+    assert (site.proxy.end_watches if end == "end" else site.proxy.expire_watches)(loss.match) == 1
     site.until("the cluster to be forgotten", lambda: "goes" not in told_of(operator))
-    assert "stays" in told_of(operator)
+    assert f"stays-{end}" in told_of(operator)
 
 
 def test_a_silent_end_of_all_watches(shared_site: Site, operator: Operator) -> None:

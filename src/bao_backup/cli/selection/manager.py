@@ -19,7 +19,7 @@ from bao_backup.managers.folders import default_state
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 #: Libraries of the extra "operator".
-_LIBRARIES = {"aiohttp", "kopf", "kubernetes_asyncio"}
+_LIBRARIES = {"aiohttp", "kubernetes_asyncio"}
 
 
 def state_option(

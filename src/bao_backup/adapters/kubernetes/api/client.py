@@ -6,9 +6,11 @@ generated models are left out: they take most of the time and memory, and prune 
 
 from __future__ import annotations
 
+import asyncio
 import sys
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager, suppress
+from http import HTTPStatus
 from typing import Any
 from urllib.parse import quote
 
@@ -33,7 +35,10 @@ Json = dict[str, Any]
 #: Seconds for one call; the API server itself gives up after 60.
 TIMEOUT = 30.0
 PAGE = 500
+#: The API server ends a watch after so many seconds. A silent one is dead: bookmarks come each minute.
+WATCH_SECONDS, SILENT_SECONDS = 300, 90
 LONGEST_ANSWER = 400
+_LISTED_AGAIN = "check the API server and any proxy before it; the manager lists everything again"
 #: The API server takes JSON that is nested 10,000 deep. Python alone gives up at 1,000, and one such
 #: document would hide all others.
 DEEPEST = 12_000
@@ -65,7 +70,7 @@ class KubernetesApi:
     """The API server, through a client that is open.
 
     Every method raises a KubernetesError type. It never retries: callers do.
-    No call takes longer than `timeout` seconds.
+    No call waits longer than `timeout` seconds for its answer.
     """
 
     def __init__(self, client: ApiClient, *, timeout: float = TIMEOUT) -> None:
@@ -79,15 +84,48 @@ class KubernetesApi:
 
     async def list(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
         """Yield all objects of the namespace ("": of all), page by page. Selectors are options."""
+        async for page in self.pages(kind, namespace, **selectors):
+            for each in page.get("items") or ():
+                yield each
+
+    async def pages(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
+        """Yield the pages of `list`. All show the data at the version in their metadata."""
         query = {name: value for name, value in selectors.items() if value} | {"limit": str(PAGE)}
         while True:
             page = await self._call("GET", path_of(kind, namespace), query=query)
-            for each in page.get("items") or ():
-                yield each
+            yield page
             token = (page.get("metadata") or {}).get("continue")
             if not token:
                 return
             query["continue"] = token
+
+    async def watch(
+        self, kind: Kind, namespace: str, since: str, **selectors: str
+    ) -> AsyncIterator[tuple[str, Json]]:
+        """Yield the type and the object of each event after the version `since`, until the connection ends.
+
+        Raises KubernetesRefusedError if the watch cannot go on from there, as when the version has expired.
+        """
+        path = path_of(kind, namespace)
+        doing = f"ask the Kubernetes API to watch {path}"
+        query = {name: value for name, value in selectors.items() if value} | {
+            "watch": "true",
+            "resourceVersion": since,
+            "allowWatchBookmarks": "true",
+            "timeoutSeconds": str(WATCH_SECONDS),
+        }
+        with self._translated(doing):
+            async with asyncio.timeout(self._timeout):
+                answer = await self._send("GET", path, query, _preload_content=False)
+                if answer.status != HTTPStatus.OK:
+                    async with answer:
+                        raise translate(doing, answer.status, await answer.read())
+        async with answer:
+            rest = b""
+            while piece := await _next_piece(answer):
+                *lines, rest = (rest + piece).split(b"\n")
+                for line in filter(bytes.strip, lines):
+                    yield _event(doing, line)
 
     async def data_version(self, kind: Kind, namespace: str = "") -> str:
         """The version of the API server's data. It only increases, unless older data are restored."""
@@ -153,19 +191,24 @@ class KubernetesApi:
         form: str = "application/json",
     ) -> Json:
         doing = f"ask the Kubernetes API to {method} {path}"
-        headers = {"Accept": "application/json", "Content-Type": form, "User-Agent": "bao-backup"}
-        parameters = dict(query or {})
-        try:
-            await self._client.update_params_for_auth(headers, [], ["BearerToken"])
-            answer = await self._client.rest_client.request(
-                method,
-                f"{self._client.configuration.host}{path}",
-                headers=headers,
-                query_params=parameters,
-                body=body,
-                _request_timeout=self._timeout,
+        with self._translated(doing):
+            answer = await self._send(
+                method, path, query or {}, form, body=body, _request_timeout=self._timeout
             )
             return _decoded(answer.data)
+
+    async def _send(
+        self, method: str, path: str, query: Mapping[str, str], form: str = "application/json", **options: Any
+    ) -> Any:
+        headers = {"Accept": "application/json", "Content-Type": form, "User-Agent": "bao-backup"}
+        await self._client.update_params_for_auth(headers, [], ["BearerToken"])
+        url = f"{self._client.configuration.host}{path}"
+        return await self._client.rest_client.request(method, url, dict(query), headers, **options)
+
+    @contextmanager
+    def _translated(self, doing: str) -> Iterator[None]:
+        try:
+            yield
         except ApiException as error:
             raise translate(doing, error.status or 0, error.body) from None
         except aiohttp.ClientResponseError as error:
@@ -225,3 +268,27 @@ class _Status(msgspec.Struct):
 
 def _decoded(data: bytes) -> Json:
     return msgspec.json.decode(data, type=dict[str, Any])
+
+
+async def _next_piece(answer: aiohttp.ClientResponse) -> bytes:
+    """More of a watch. Empty if it has ended, was cut, or is silent."""
+    with suppress(TimeoutError, aiohttp.ClientError, OSError):
+        async with asyncio.timeout(SILENT_SECONDS):
+            return await answer.content.readany()
+    return b""
+
+
+class _Event(msgspec.Struct):
+    type: str
+    object: Json
+
+
+def _event(doing: str, line: bytes) -> tuple[str, Json]:
+    try:
+        event = msgspec.json.decode(line, type=_Event)
+    except (msgspec.DecodeError, RecursionError):
+        raise KubernetesRefusedError(doing, "an event cannot be read", hint=_LISTED_AGAIN) from None
+    if event.type == "ERROR":
+        why = one_line(str(event.object.get("message", "it sent an error")))[:LONGEST_ANSWER]
+        raise KubernetesRefusedError(doing, why, hint=_LISTED_AGAIN)
+    return event.type, event.object

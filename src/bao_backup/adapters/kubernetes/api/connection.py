@@ -19,8 +19,6 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Set in every pod.
 IN_POD = "KUBERNETES_SERVICE_HOST"
-#: How many calls may be under way at once.
-CONNECTIONS = 64
 ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
@@ -44,7 +42,9 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
             why[:300],
             hint="name a kubeconfig with --kubeconfig, and one of its contexts with --context",
         ) from error
-    found.connection_pool_maxsize = CONNECTIONS
+    found.connection_pool_maxsize = (
+        0  # no limit: each watch holds a connection, and callers bound their calls
+    )
     found.proxy = found.proxy or proxy_for(str(found.host))
     return found
 

@@ -18,6 +18,9 @@ from bao_backup.adapters.kubernetes.cache.jobs import SELECTOR
 from bao_backup.adapters.kubernetes.cache.memory import MEMORY_SELECTOR
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 
+#: What one list or watch covers: a kind in a namespace ("": in all).
+Scope = tuple[Kind, str]
+
 
 class Listing:
     """One pass over the namespaces. `see` is called with the kind and the body of each object."""
@@ -27,6 +30,8 @@ class Listing:
         self._see = see
         #: The kinds of documents that could be listed.
         self.kinds: set[Kind] = set()
+        #: The version of each complete list of documents or Jobs.
+        self.versions: dict[Scope, str] = {}
         #: namespace -> why it, or one of its groups, could not be listed
         self.refused: dict[str, KubernetesError] = {}
 
@@ -42,7 +47,7 @@ class Listing:
 
     async def _namespace(self, namespace: str) -> None:
         # Clusters last: without the right to list Jobs, a cluster would seem to have none.
-        await self._list(JOBS, namespace, SELECTOR)
+        self.versions[JOBS, namespace] = await self._list(JOBS, namespace, SELECTOR)
         with suppress(KubernetesDeniedError):  # an older Role: the memory is in the annotation
             await self._list(LEASES, namespace, MEMORY_SELECTOR)
         denied: list[KubernetesError] = []
@@ -61,9 +66,11 @@ class Listing:
 
     async def _documents(self, kind: Kind, namespace: str) -> None:
         async with self._api.if_served(kind):
-            await self._list(kind, namespace)
+            self.versions[kind, namespace] = await self._list(kind, namespace)
         self.kinds.add(kind)
 
-    async def _list(self, kind: Kind, namespace: str, selector: str = "") -> None:
-        async for body in self._api.list(kind, namespace, labelSelector=selector):
-            self._see(kind, body)
+    async def _list(self, kind: Kind, namespace: str, selector: str = "") -> str:
+        async for page in self._api.pages(kind, namespace, labelSelector=selector):
+            for body in page.get("items") or ():
+                self._see(kind, body)
+        return str(page["metadata"]["resourceVersion"])

@@ -20,7 +20,7 @@ from bao_backup.adapters.kubernetes.api.client import (
 from bao_backup.adapters.kubernetes.api.names import CLUSTER, label_value
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer
 from bao_backup.adapters.kubernetes.cache.jobs import JobCache, cluster_uid, restore_uid
-from bao_backup.adapters.kubernetes.cache.listing import Listing
+from bao_backup.adapters.kubernetes.cache.listing import Listing, Scope
 from bao_backup.adapters.kubernetes.cache.memory import Memory, with_memory
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place, RestoreCache
 from bao_backup.adapters.kubernetes.cache.twins import in_force
@@ -50,6 +50,8 @@ class ObjectCache:
         self.has_restores = False
         #: The kinds of documents that the last `relist` found.
         self.kinds: frozenset[Kind] = frozenset()
+        #: The versions of its lists, from which watches go on.
+        self.listed_at: Mapping[Scope, str] = {}
         #: The clusters by uid. Of two documents with one name, only the one in force is here.
         self.clusters: dict[str, CachedCluster] = {}
         #: cluster's uid -> its Lease
@@ -78,14 +80,6 @@ class ObjectCache:
     def document(self, uid: str) -> CachedCluster | None:
         """The cluster, even if its twin has just taken over. None if it is not in the cache."""
         return self.clusters.get(uid) or self._documents.get(uid)
-
-    def uids(self) -> set[str]:
-        """The uids of all clusters, restores and Jobs."""
-        return {
-            *self._documents,
-            *self._restores.uids(),
-            *(job["metadata"]["uid"] for job in self.jobs.all()),
-        }
 
     def has_version(self, body: Mapping[str, Any]) -> bool:
         """Whether exactly this version of a cluster is in the cache."""
@@ -228,7 +222,7 @@ class ObjectCache:
 
         listing = Listing(api, see)
         await listing.run(namespaces)
-        self.kinds = frozenset(listing.kinds)
+        self.kinds, self.listed_at = frozenset(listing.kinds), listing.versions
         self.has_restores = not self.kinds.isdisjoint(RESTORE_KINDS)
         return there, listing.refused
 

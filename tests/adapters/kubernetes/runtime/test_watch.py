@@ -1,0 +1,210 @@
+"""Watches under rare faults. A real API server shows the usual ones in `tests/cluster/operator`."""
+
+import asyncio
+import json
+from contextlib import asynccontextmanager
+
+import pytest
+from aiohttp import web
+from tests.adapters.kubernetes.api.in_memory import ApiInMemory, served
+from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, cluster
+from tests.harness.kubernetes.api_rules import failure
+from tests.managers.test_leader import PATIENCE, until
+
+from bao_backup.adapters.kubernetes.api import client
+from bao_backup.adapters.kubernetes.api.client import CLUSTERS, KubernetesApi
+from bao_backup.adapters.kubernetes.api.connection import connect, open_client
+from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.runtime import watch
+from bao_backup.core.errors.base import InternalError
+
+CUT, END = "cut", "end"
+
+
+class Scene:
+    """A cache with one cluster. Each watch of clusters gets the next answer: a status, or a body in parts."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.objects = ApiInMemory()
+        self.listed = self.objects.put(CLUSTERS, cluster())
+        self.cache = ObjectCache(lambda _: None, lambda _: None)
+        self.answers = []
+        #: The version that each watch of clusters began at, and the paths of the open watches.
+        self.since, self.open = [], []
+        self.lost, self.reported = [], []
+
+    async def _handle(self, request):
+        if "kubebao.org" in request.path:
+            return web.json_response(failure(404), status=404)
+        if "watch" not in request.query:
+            return await self.objects.handle(request)
+        answer = []
+        if request.path.endswith(CLUSTERS[1]):
+            self.since.append(request.query["resourceVersion"])
+            answer = self.answers.pop(0) if self.answers else []
+        if isinstance(answer, int):
+            return web.json_response(failure(answer), status=answer)
+        response = web.StreamResponse()
+        await response.prepare(request)
+        for piece in answer:
+            if piece == CUT:
+                request.transport.close()
+            if piece in (CUT, END):
+                return response
+            await response.write(piece)
+            await asyncio.sleep(0.01)
+        self.open.append(request.path)
+        await until(lambda: request.transport is None)
+        self.open.remove(request.path)
+        return response
+
+    @asynccontextmanager
+    async def watching(self, namespaces=(NAMESPACE,)):
+        """List and watch. Yields a function that lists some namespaces again."""
+        async with served(self._handle) as url:
+            config = {
+                "current-context": "c",
+                "contexts": [{"name": "c", "context": {"cluster": "c"}}],
+                "clusters": [{"name": "c", "cluster": {"server": url}}],
+            }
+            (self.folder / "config").write_text(json.dumps(config))
+            connection = open_client(await connect(str(self.folder / "config")))
+            async with connection, asyncio.TaskGroup() as tasks:
+                api = KubernetesApi(connection, timeout=PATIENCE)
+                watches = watch.Watches(api, self.cache, lambda: self.lost.append(1), self.reported.append)
+
+                async def list_again(wanted=namespaces):
+                    await self.cache.relist(api, wanted)
+                    watches.follow(tasks)
+
+                await list_again()
+                yield list_again
+                self.cache.listed_at = {}
+                watches.follow(tasks)
+
+    def run(self, *answers, wait):
+        """Give these answers, until `wait()` is true."""
+        self.answers = list(answers)
+
+        async def whole():
+            async with self.watching():
+                await until(wait)
+
+        asyncio.run(whole())
+
+    def event(self, change, version, **fields):
+        """A line about the cluster."""
+        metadata = self.listed["metadata"] | {"resourceVersion": version}
+        return (
+            json.dumps({"type": change, "object": self.listed | fields | {"metadata": metadata}}).encode()
+            + b"\n"
+        )
+
+    def version(self):
+        """That of the cached cluster."""
+        return self.cache.named(NAMESPACE, NAME).version
+
+
+@pytest.fixture
+def scene(tmp_path, monkeypatch):
+    """With two short pauses."""
+    monkeypatch.setattr(watch, "PAUSES", (0.001, 0.001))
+    monkeypatch.setenv("NO_PROXY", "127.0.0.1")
+    return Scene(tmp_path)
+
+
+@pytest.mark.parametrize("end", [END, CUT])
+def test_goes_on_after_the_last_whole_event(scene, end):
+    """A bookmark moves it on, and changes nothing in the cache."""
+    half = scene.event("DELETED", "400")[:-20]
+    pieces = [scene.event("MODIFIED", "200") + scene.event("BOOKMARK", "300") + half, end]
+    scene.run(pieces, wait=lambda: len(scene.since) == 2)
+    assert scene.since == [scene.listed["metadata"]["resourceVersion"], "300"]
+    assert (scene.version(), scene.lost, scene.reported) == ("200", [], [])
+
+
+def test_a_large_event_in_pieces(scene):
+    """An object may have more than a MiB."""
+    line = scene.event("MODIFIED", "200", padding="x" * 1_500_000)
+    scene.run([line[:7], line[7:-1], b"\n\n"], wait=lambda: scene.version() == "200")
+    assert (len(scene.since), scene.lost) == (1, [])
+
+
+def test_a_silent_watch_is_opened_again(scene, monkeypatch):
+    """A proxy may drop a connection without a word."""
+    monkeypatch.setattr(client, "SILENT_SECONDS", 0.01)
+    scene.run(wait=lambda: len(scene.since) > 4)
+    assert (len(set(scene.since)), scene.lost, scene.reported) == (1, [], [])
+
+
+ERROR = json.dumps({"type": "ERROR", "object": failure(500)}).encode() + b"\n"
+
+
+@pytest.mark.parametrize("answer", [404, 410, [ERROR], [b"<html>\n"], [b"[" * 20_000 + b"\n"]], ids=range(5))
+def test_lost_until_the_next_list(scene, answer):
+    """The same version would fail again. The other watches stay open."""
+    scene.answers = [answer]
+
+    async def whole():
+        async with scene.watching() as list_again:
+            await until(lambda: scene.lost)
+            newer = scene.objects.put(CLUSTERS, cluster())
+            await list_again()
+            await until(lambda: len(scene.open) == 3)
+            assert scene.since[1:] == [newer["metadata"]["resourceVersion"]]
+
+    asyncio.run(whole())
+    assert (len(scene.lost), scene.reported) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("statuses", "reasons", "lists"),
+    [
+        ([502, 502, 403, 403], [], 0),
+        ([429] * 30, ["KubernetesFailed"], 0),
+        ([401] * 3, ["KubernetesDenied"], 0),
+        ([403] * 45, ["KubernetesDenied"], 2),
+    ],
+)
+def test_failures_that_pass(scene, statuses, reasons, lists):
+    """One that lasts is reported once. Lists stand in for a watch that is denied."""
+    scene.run(*statuses, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
+    assert ([each.reason for each in scene.reported], len(scene.lost)) == (reasons, lists)
+    assert len(set(scene.since)) == 1
+
+
+def test_a_watch_that_is_always_refused_causes_few_lists(scene):
+    """Each list of thousands of objects burdens the API server."""
+    scene.answers = [400] * 9
+
+    async def whole():
+        async with scene.watching() as list_again:
+            for count in (1, 2):
+                await until(lambda count=count: len(scene.lost) == count)
+                await list_again()
+            await until(lambda: scene.reported)
+            await asyncio.sleep(0.1)
+
+    asyncio.run(whole())
+    assert (len(scene.since), len(scene.lost)) == (3, 2)
+
+
+def test_many_namespaces(scene):
+    """Their watches leave connections for other calls, and end with their namespace's list."""
+    namespaces = [f"team-{number}" for number in range(40)]
+
+    async def whole():
+        async with scene.watching(namespaces) as list_again:
+            await until(lambda: len(scene.open) == 120)
+            await list_again(namespaces[:1])
+            await until(lambda: len(scene.open) == 3)
+
+    asyncio.run(whole())
+    assert len(scene.since) == 40
+
+
+def test_a_defect_ends_the_manager(scene):
+    """It must not go on without its watch."""
+    with pytest.RaisesGroup(InternalError):
+        scene.run([b'{"type": "ADDED", "object": {}}\n'], wait=lambda: False)
