@@ -43,7 +43,7 @@ class WatchedApi:
             return web.json_response(failure(404, message="404 page not found"), status=404)
         if request.query.get("watch") == "true":
             return await self._watch(request, parts[-1])
-        self.expired = False
+        self.expired &= parts[-1] != CLUSTERS[1]
         return await self.objects.handle(request)
 
     async def _watch(self, request: web.BaseRequest, plural: str) -> web.StreamResponse:
@@ -131,9 +131,8 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
     )
 
 
-def test_a_cluster_that_is_deleted_before_the_watch_begins(monkeypatch) -> None:
+def test_a_cluster_that_is_deleted_before_the_watch_begins() -> None:
     """Its event has expired. The manager rests, so no refused write tells it either."""
-    monkeypatch.setattr("bao_backup.managers.leader.SETTLE", 0.1)
     api = WatchedApi()
     api.objects.put(CLUSTERS, cluster())
 

@@ -46,6 +46,17 @@ def test_everything_is_listed() -> None:
     assert set(told.changed) == {"u-1", "u-2"}
 
 
+@pytest.mark.parametrize(("kind", "left"), [(CLUSTERS, [0, 1, 1]), (JOBS, [2, 0, 1]), (RESTORES, [2, 1, 0])])
+def test_the_objects_of_one_watch_can_be_dropped(kind, left):
+    """A watch that lists again drops no object of another kind or namespace."""
+    told = Told()
+    relist(told, filled())
+    assert told.cache.objects_in((kind, "elsewhere")) == {}
+    for body in told.cache.objects_in((kind, "vault")).values():
+        told.cache.see(kind, body, gone=True)
+    assert [len(told.cache.objects_in((each, ""))) for each in (CLUSTERS, JOBS, RESTORES)] == left
+
+
 def test_named_namespaces_are_listed_one_by_one() -> None:
     """And no others."""
     server, told = filled(), Told()

@@ -12,7 +12,7 @@ from tests.harness.kubernetes.api_rules import failure
 from tests.managers.test_leader import PATIENCE, until
 
 from bao_backup.adapters.kubernetes.api import client
-from bao_backup.adapters.kubernetes.api.client import CLUSTERS, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import CLUSTERS, RESTORES, KubernetesApi, path_of
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.runtime import watch
@@ -32,13 +32,14 @@ class Scene:
         self.answers = []
         #: The version that each watch of clusters began at, and the paths of the open watches.
         self.since, self.open = [], []
-        self.lost, self.reported = [], []
+        self.lost, self.reported, self.opened = [], [], 0
 
     async def _handle(self, request):
         if "kubebao.org" in request.path:
             return web.json_response(failure(404), status=404)
         if "watch" not in request.query:
             return await self.objects.handle(request)
+        self.opened += 1
         answer = []
         if request.path.endswith(CLUSTERS[1]):
             self.since.append(request.query["resourceVersion"])
@@ -80,7 +81,7 @@ class Scene:
 
                 await list_again()
                 yield list_again
-                self.cache.listed_at = {}
+                self.cache.listed_at, self.cache.denied = {}, ()
                 watches.follow(tasks)
 
     def run(self, *answers, wait):
@@ -100,6 +101,10 @@ class Scene:
             json.dumps({"type": change, "object": self.listed | fields | {"metadata": metadata}}).encode()
             + b"\n"
         )
+
+    def lists(self):
+        """How often clusters were listed after the start."""
+        return self.objects.asked().count(("GET", CLUSTERS[1])) - 1
 
     def version(self):
         """That of the cached cluster."""
@@ -134,60 +139,89 @@ def test_a_large_event_in_pieces(scene):
 def test_a_silent_watch_is_opened_again(scene, monkeypatch):
     """A proxy may drop a connection without a word."""
     monkeypatch.setattr(client, "SILENT_SECONDS", 0.01)
+    monkeypatch.setattr(client, "SHORTEST_WATCH", 0)
     scene.run(wait=lambda: len(scene.since) > 4)
-    assert (len(set(scene.since)), scene.lost, scene.reported) == (1, [], [])
+    assert (len(set(scene.since)), scene.lists(), scene.reported) == (1, 0, [])
 
 
 ERROR = json.dumps({"type": "ERROR", "object": failure(500)}).encode() + b"\n"
 
 
 @pytest.mark.parametrize("answer", [404, 410, [ERROR], [b"<html>\n"], [b"[" * 20_000 + b"\n"]], ids=range(5))
-def test_lost_until_the_next_list(scene, answer):
-    """The same version would fail again. The other watches stay open."""
+def test_a_lost_watch_lists_by_itself(scene, answer):
+    """The same version would fail again. The other watches stay open, and their objects stay."""
     scene.answers = [answer]
+    elsewhere = cluster()
+    elsewhere["metadata"] |= {"namespace": "other", "uid": "u-other", "resourceVersion": "1"}
 
     async def whole():
-        async with scene.watching() as list_again:
-            await until(lambda: scene.lost)
-            newer = scene.objects.put(CLUSTERS, cluster())
-            await list_again()
+        async with scene.watching():
+            scene.cache.store_cluster(elsewhere)
+            scene.objects.remove(CLUSTERS, NAMESPACE, NAME)
+            new = scene.objects.put(
+                CLUSTERS, cluster() | {"metadata": {"name": "new", "namespace": NAMESPACE}}
+            )
             await until(lambda: len(scene.open) == 3)
-            assert scene.since[1:] == [newer["metadata"]["resourceVersion"]]
+            assert scene.since[1:] == [new["metadata"]["resourceVersion"]]
+            assert set(scene.cache.clusters) == {new["metadata"]["uid"], "u-other"}
 
     asyncio.run(whole())
-    assert (len(scene.lost), scene.reported) == (1, [])
+    assert (scene.opened, scene.lists(), scene.reported) == (4, 1, [])
+    assert len(scene.lost) == (answer == 404)
 
 
 @pytest.mark.parametrize(
-    ("statuses", "reasons", "lists"),
+    ("answers", "reasons", "lists", "lists_of_all"),
     [
-        ([502, 502, 403, 403], [], 0),
-        ([429] * 30, ["KubernetesFailed"], 0),
-        ([401] * 3, ["KubernetesDenied"], 0),
-        ([403] * 45, ["KubernetesDenied"], 2),
+        ([502, 502, 403, 403], [], 0, 0),
+        ([401] * 3, ["KubernetesDenied"], 0, 0),
+        ([403] * 31, ["KubernetesDenied"], 2, 2),
+        ([429] * 31, ["KubernetesFailed"], 2, 0),
+        ([400] * 16, ["KubernetesRefused"], 3, 0),
+        ([[END]] * 16, ["KubernetesUnreachable"], 1, 0),
+        ([[b'{"type": ', CUT]] * 3, ["KubernetesUnreachable"], 0, 0),
     ],
 )
-def test_failures_that_pass(scene, statuses, reasons, lists):
-    """One that lasts is reported once. Lists stand in for a watch that is denied."""
-    scene.run(*statuses, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
-    assert ([each.reason for each in scene.reported], len(scene.lost)) == (reasons, lists)
-    assert len(set(scene.since)) == 1
+def test_failures_that_pass(scene, monkeypatch, answers, reasons, lists, lists_of_all):
+    """One that lasts is reported once, and a few lists stand in for the watch."""
+    monkeypatch.setattr(client, "SHORTEST_WATCH", PATIENCE)
+    scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
+    assert [each.reason for each in scene.reported] == reasons
+    assert (scene.lists(), len(scene.lost)) == (lists, lists_of_all)
 
 
-def test_a_watch_that_is_always_refused_causes_few_lists(scene):
-    """Each list of thousands of objects burdens the API server."""
-    scene.answers = [400] * 9
+def test_a_crd_that_is_installed_during_the_list(scene):
+    """The namespaces before it are watched, too."""
+
+    async def befall(request):
+        first = request.resource == RESTORES[1] and scene.objects.asked().count(("GET", RESTORES[1])) == 1
+        return (404, failure(404)) if first else None
 
     async def whole():
-        async with scene.watching() as list_again:
-            for count in (1, 2):
-                await until(lambda count=count: len(scene.lost) == count)
-                await list_again()
-            await until(lambda: scene.reported)
-            await asyncio.sleep(0.1)
+        async with scene.watching(("first", NAMESPACE)):
+            await until(lambda: path_of(RESTORES, "first") in scene.open)
 
+    scene.objects.befall = befall
     asyncio.run(whole())
-    assert (len(scene.since), len(scene.lost)) == (3, 2)
+    assert scene.cache.has_restores
+
+
+@pytest.mark.parametrize("resource", ["jobs", CLUSTERS[1], RESTORES[1]])
+def test_a_permission_that_is_granted_later(scene, resource):
+    """It is noticed without a list of everything."""
+    denials = [403] * 4
+
+    async def befall(request):
+        denied = denials and (request.namespace, request.resource) == ("late", resource)
+        return (denials.pop(), failure(403)) if denied else None
+
+    async def whole():
+        async with scene.watching((NAMESPACE, "late")):
+            await until(lambda: scene.lost)
+
+    scene.objects.befall = befall
+    asyncio.run(whole())
+    assert (denials, len(scene.lost)) == ([], 1)
 
 
 def test_many_namespaces(scene):

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager, suppress
 from http import HTTPStatus
+from math import inf
 from typing import Any
 from urllib.parse import quote
 
@@ -37,8 +39,10 @@ TIMEOUT = 30.0
 PAGE = 500
 #: The API server ends a watch after so many seconds. A silent one is dead: bookmarks come each minute.
 WATCH_SECONDS, SILENT_SECONDS = 300, 90
+#: A watch that ends without an event in fewer seconds has failed.
+SHORTEST_WATCH = 5.0
 LONGEST_ANSWER = 400
-_LISTED_AGAIN = "check the API server and any proxy before it; the manager lists everything again"
+_WATCH_HINT = "check the API server, and that any proxy before it passes streams on"
 #: The API server takes JSON that is nested 10,000 deep. Python alone gives up at 1,000, and one such
 #: document would hide all others.
 DEEPEST = 12_000
@@ -119,13 +123,17 @@ class KubernetesApi:
                 answer = await self._send("GET", path, query, _preload_content=False)
                 if answer.status != HTTPStatus.OK:
                     async with answer:
-                        raise translate(doing, answer.status, await answer.read())
+                        error = translate(doing, answer.status, await answer.read())
+                    raise _lost(doing, error.why) if isinstance(error, KubernetesRefusedError) else error
         async with answer:
-            rest = b""
+            rest, works_from = b"", time.monotonic() + SHORTEST_WATCH
             while piece := await _next_piece(answer):
                 *lines, rest = (rest + piece).split(b"\n")
                 for line in filter(bytes.strip, lines):
+                    works_from = -inf
                     yield _event(doing, line)
+        if time.monotonic() < works_from:
+            raise KubernetesUnreachableError(doing, "the watch ended at once", hint=_WATCH_HINT)
 
     async def data_version(self, kind: Kind, namespace: str = "") -> str:
         """The version of the API server's data. It only increases, unless older data are restored."""
@@ -287,8 +295,11 @@ def _event(doing: str, line: bytes) -> tuple[str, Json]:
     try:
         event = msgspec.json.decode(line, type=_Event)
     except (msgspec.DecodeError, RecursionError):
-        raise KubernetesRefusedError(doing, "an event cannot be read", hint=_LISTED_AGAIN) from None
+        raise _lost(doing, "an event cannot be read") from None
     if event.type == "ERROR":
-        why = one_line(str(event.object.get("message", "it sent an error")))[:LONGEST_ANSWER]
-        raise KubernetesRefusedError(doing, why, hint=_LISTED_AGAIN)
+        raise _lost(doing, one_line(str(event.object.get("message", "it sent an error")))[:LONGEST_ANSWER])
     return event.type, event.object
+
+
+def _lost(doing: str, why: str) -> KubernetesRefusedError:
+    return KubernetesRefusedError(doing, why, hint=_WATCH_HINT)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import product
 from typing import Any
 
 from bao_backup.adapters.kubernetes.api.client import (
@@ -11,6 +13,7 @@ from bao_backup.adapters.kubernetes.api.client import (
     JOBS,
     LEASES,
     RESTORE_KINDS,
+    Json,
     Kind,
     KubernetesApi,
 )
@@ -30,8 +33,10 @@ class Listing:
         self._see = see
         #: The kinds of documents that could be listed.
         self.kinds: set[Kind] = set()
-        #: The version of each complete list of documents or Jobs.
+        #: What to watch, and the version of its list. Empty: the kind was served only in other namespaces.
         self.versions: dict[Scope, str] = {}
+        #: The lists that were denied.
+        self.denied: list[Scope] = []
         #: namespace -> why it, or one of its groups, could not be listed
         self.refused: dict[str, KubernetesError] = {}
 
@@ -44,10 +49,13 @@ class Listing:
                 self.refused[namespace] = error
         if self.refused and self.kinds.isdisjoint(CLUSTER_KINDS):
             raise self.refused[namespaces[-1]]
+        for scope in product(self.kinds, set(namespaces) - self.refused.keys()):
+            self.versions.setdefault(scope, "")
 
     async def _namespace(self, namespace: str) -> None:
         # Clusters last: without the right to list Jobs, a cluster would seem to have none.
-        self.versions[JOBS, namespace] = await self._list(JOBS, namespace, SELECTOR)
+        with self._noting_denial((JOBS, namespace)):
+            self.versions[JOBS, namespace] = await self._list(JOBS, namespace, SELECTOR)
         with suppress(KubernetesDeniedError):  # an older Role: the memory is in the annotation
             await self._list(LEASES, namespace, MEMORY_SELECTOR)
         denied: list[KubernetesError] = []
@@ -65,12 +73,26 @@ class Listing:
             raise (denied or missing)[0]
 
     async def _documents(self, kind: Kind, namespace: str) -> None:
-        async with self._api.if_served(kind):
-            self.versions[kind, namespace] = await self._list(kind, namespace)
+        with self._noting_denial((kind, namespace)):
+            async with self._api.if_served(kind):
+                self.versions[kind, namespace] = await self._list(kind, namespace)
         self.kinds.add(kind)
 
+    @contextmanager
+    def _noting_denial(self, scope: Scope) -> Iterator[None]:
+        try:
+            yield
+        except KubernetesDeniedError:
+            self.denied.append(scope)
+            raise
+
     async def _list(self, kind: Kind, namespace: str, selector: str = "") -> str:
-        async for page in self._api.pages(kind, namespace, labelSelector=selector):
-            for body in page.get("items") or ():
-                self._see(kind, body)
-        return str(page["metadata"]["resourceVersion"])
+        return await list_scope(self._api, (kind, namespace), selector, partial(self._see, kind))
+
+
+async def list_scope(api: KubernetesApi, scope: Scope, selector: str, see: Callable[[Json], None]) -> str:
+    """Call `see` with each object. Returns the version of the list."""
+    async for page in api.pages(*scope, labelSelector=selector):
+        for body in page.get("items") or ():
+            see(body)
+    return str(page["metadata"]["resourceVersion"])

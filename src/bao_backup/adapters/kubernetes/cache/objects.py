@@ -52,6 +52,8 @@ class ObjectCache:
         self.kinds: frozenset[Kind] = frozenset()
         #: The versions of its lists, from which watches go on.
         self.listed_at: Mapping[Scope, str] = {}
+        #: The lists that it was denied.
+        self.denied: Sequence[Scope] = ()
         #: The clusters by uid. Of two documents with one name, only the one in force is here.
         self.clusters: dict[str, CachedCluster] = {}
         #: cluster's uid -> its Lease
@@ -80,6 +82,18 @@ class ObjectCache:
     def document(self, uid: str) -> CachedCluster | None:
         """The cluster, even if its twin has just taken over. None if it is not in the cache."""
         return self.clusters.get(uid) or self._documents.get(uid)
+
+    def objects_in(self, scope: Scope) -> dict[str, Mapping[str, Any]]:
+        """The objects of a kind and a namespace by uid, with as much of each as dropping it needs."""
+        kind, namespace = scope
+        if kind == JOBS:
+            jobs = self.jobs.all()
+            return {
+                job["metadata"]["uid"]: job for job in jobs if namespace in ("", job["metadata"]["namespace"])
+            }
+        cached = self._documents.values() if kind in CLUSTER_KINDS else self._restores.all()
+        uids = (each.uid for each in cached if each.kind == kind and namespace in ("", each.namespace))
+        return {uid: {"metadata": {"uid": uid}} for uid in uids}
 
     def has_version(self, body: Mapping[str, Any]) -> bool:
         """Whether exactly this version of a cluster is in the cache."""
@@ -115,6 +129,15 @@ class ObjectCache:
         return self._restores.of((cached.namespace, cached.name)) if self.has_restores else None
 
     # --- changes -------------------------------------------------------------------------------
+
+    def see(self, kind: Kind, body: Mapping[str, Any], *, gone: bool = False) -> None:
+        """Store a cluster, a restore or a Job, or remove one that is gone."""
+        if kind == JOBS:
+            (self.drop_job if gone else self.store_job)(body)
+        elif kind in CLUSTER_KINDS:
+            (self.drop_cluster if gone else self.store_cluster)(body)
+        else:
+            (self.drop_restore if gone else self.store_restore)(body)
 
     def store_cluster(self, body: Mapping[str, Any], *, by_us: bool = False, just_read: bool = False) -> None:
         """Store a new or changed cluster. Changes `by_us` are not reported.
@@ -213,16 +236,14 @@ class ObjectCache:
             there.add(uid)
             if uid in (self._deleted or ()):
                 return
-            if kind == JOBS:
-                self.store_job(body)
-            elif kind == LEASES:
+            if kind == LEASES:
                 self._store_listed(Memory.of(body))
             else:
-                (self.store_cluster if kind in CLUSTER_KINDS else self.store_restore)(body)
+                self.see(kind, body)
 
         listing = Listing(api, see)
         await listing.run(namespaces)
-        self.kinds, self.listed_at = frozenset(listing.kinds), listing.versions
+        self.kinds, self.listed_at, self.denied = frozenset(listing.kinds), listing.versions, listing.denied
         self.has_restores = not self.kinds.isdisjoint(RESTORE_KINDS)
         return there, listing.refused
 

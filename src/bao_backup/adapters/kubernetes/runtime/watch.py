@@ -3,30 +3,38 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import cycle
 
-from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, JOBS, Json, Kind, KubernetesApi
+from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.jobs import SELECTOR
-from bao_backup.adapters.kubernetes.cache.listing import Scope
+from bao_backup.adapters.kubernetes.cache.listing import Scope, list_scope
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError
+from bao_backup.core.errors.kubernetes import (
+    KubernetesDeniedError,
+    KubernetesError,
+    KubernetesMissingError,
+    KubernetesRefusedError,
+)
 
 #: Seconds before a watch is opened again, by how often it has just failed in the same way.
 PAUSES = (0.1, 0.5, 1.0, 2.0, 4.0)
-#: A failure that outlasts these pauses causes a report, or a list, only once in so many seconds.
-SELDOM = 60.0
-#: A watch that is denied asks for a list after so many attempts, about once a minute.
-DENIALS = 20
+#: A failure that outlasts these pauses is reported once in so many seconds.
+REPORT_EVERY = 60.0
+#: After so many failures, about once a minute, a list shows what the watch has missed.
+LIST_EVERY = 15
 
 
 class Watches:
-    """The watches of clusters, restores and Jobs. It writes nothing.
+    """The watches of clusters, restores and Jobs. None waits for another.
 
     Args:
         api: the API server.
         cache: gets the events.
-        lost: called when a watch misses changes. List everything then, and call `follow` again.
+        list_all: called when a CRD is gone, or permissions change. List everything then, and call `follow`.
         report: called with a failure that lasts.
     """
 
@@ -34,16 +42,15 @@ class Watches:
         self,
         api: KubernetesApi,
         cache: ObjectCache,
-        lost: Callable[[], None],
+        list_all: Callable[[], None],
         report: Callable[[KubernetesError], None],
     ) -> None:
         self._api = api
         self._cache = cache
-        self._lost = lost
+        self._list_all = list_all
         self._report = report
         self._open: dict[Scope, asyncio.Task[None]] = {}
-        #: The reason of a watch's last failure, and how often it came in a row.
-        self._failures: dict[Scope, tuple[str, int]] = {}
+        self._asking: asyncio.Task[None] | None = None
         #: reason -> when it may be reported again
         self._quiet_until: dict[str, float] = {}
 
@@ -52,52 +59,66 @@ class Watches:
         listed = self._cache.listed_at
         for scope in self._open.keys() - listed.keys():
             self._open.pop(scope).cancel()
-        for scope, version in listed.items():
-            if scope not in self._open or self._open[scope].done():
-                self._open[scope] = tasks.create_task(self._watch(scope, version))
+        for scope in listed.keys() - self._open.keys():
+            self._open[scope] = tasks.create_task(self._watch(scope, listed[scope]))
+        if self._asking is not None:
+            self._asking.cancel()
+        self._asking = tasks.create_task(self._wait_for_permission(self._cache.denied))
+
+    async def _wait_for_permission(self, denied: Sequence[Scope]) -> None:
+        """Ask for one object of each in turn: that costs less than to list everything."""
+        for scope in cycle(denied):
+            await asyncio.sleep(PAUSES[-1] / len(denied))
+            with suppress(KubernetesError):  # the last list has reported it
+                await self._api.data_version(*scope)
+                self._list_all()
+                return
 
     async def _watch(self, scope: Scope, version: str) -> None:
+        """Without a version, it lists first."""
         kind, namespace = scope
         selector = SELECTOR if kind == JOBS else ""
+        failures = Counter[str]()
         while True:
             try:
+                version = version or await self._list(scope, selector)
                 async for change, body in self._api.watch(kind, namespace, version, labelSelector=selector):
                     version = body["metadata"]["resourceVersion"]
-                    self._failures.pop(scope, None)
+                    failures.clear()
                     if change != "BOOKMARK":
-                        self._store(kind, body, gone=change == "DELETED")
+                        self._cache.see(kind, body, gone=change == "DELETED")
             except KubernetesError as error:
-                if not await self._may_go_on(scope, error):
-                    self._lost()
-                    return
+                failures[error.reason] += 1
+                if await self._needs_list(error, failures[error.reason]):
+                    version = ""
             except Exception as error:
                 raise InternalError.unforeseen("watch the Kubernetes API", error) from error
             else:
-                self._failures.pop(scope, None)
+                failures.clear()
                 await asyncio.sleep(PAUSES[0])
 
-    def _store(self, kind: Kind, body: Json, *, gone: bool) -> None:
-        cache = self._cache
-        if kind == JOBS:
-            (cache.drop_job if gone else cache.store_job)(body)
-        elif kind in CLUSTER_KINDS:
-            (cache.drop_cluster if gone else cache.store_cluster)(body)
-        else:
-            (cache.drop_restore if gone else cache.store_restore)(body)
+    async def _list(self, scope: Scope, selector: str) -> str:
+        """List it into the cache, and drop what was deleted. Returns the list's version."""
+        kind, unseen = scope[0], self._cache.objects_in(scope)
 
-    async def _may_go_on(self, scope: Scope, error: KubernetesError) -> bool:
-        """Pause after a failure. Returns whether to watch again from the same version."""
-        reason, count = self._failures.get(scope, ("", 0))
-        count = count if reason == error.reason else 0
-        self._failures[scope] = error.reason, count + 1
-        lasts, now = count >= len(PAUSES), asyncio.get_running_loop().time()
+        def see(body: Json) -> None:
+            unseen.pop(body["metadata"]["uid"], None)
+            self._cache.see(kind, body)
+
+        version = await list_scope(self._api, scope, selector, see)
+        for body in unseen.values():
+            self._cache.see(kind, body, gone=True)
+        return version
+
+    async def _needs_list(self, error: KubernetesError, count: int) -> bool:
+        """Pause after the failure with this number. Returns whether to list before the next watch."""
+        lasts, due, now = count > len(PAUSES), count % LIST_EVERY == 0, asyncio.get_running_loop().time()
         if lasts and now >= self._quiet_until.get(error.reason, now):
-            self._quiet_until[error.reason] = now + SELDOM
+            self._quiet_until[error.reason] = now + REPORT_EVERY
             self._report(error)
-        # An API server that has just started does not know all permissions yet.
-        denied = isinstance(error, KubernetesDeniedError)
-        if denied and (count + 1) % DENIALS == 0:
-            self._lost()  # the list shows the changes, or its own denial becomes a finding
-        goes_on = error.transient or denied
-        await asyncio.sleep(SELDOM if lasts and not goes_on else PAUSES[min(count, len(PAUSES) - 1)])
-        return goes_on
+        missing = isinstance(error, KubernetesMissingError)
+        # Not at the first denial: an API server that has just started does not know all permissions yet.
+        if (missing and count == 1) or (due and (missing or isinstance(error, KubernetesDeniedError))):
+            self._list_all()
+        await asyncio.sleep(PAUSES[min(count, len(PAUSES)) - 1])
+        return due or missing or (isinstance(error, KubernetesRefusedError) and not lasts)
