@@ -15,7 +15,7 @@ from bench.contenders import Contender, Source, curl, curl_to_rclone, ours, own_
 from bench.places import Bucket, Folder
 from bench.plan import MIB
 from bench.stage import KEY, Stage
-from bench.usage.figures import ContenderError, Usage
+from bench.usage.figures import ContenderError, Usage, idle, on_all_processors
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.storage.minio import ROOT
 from tests.harness.storage.s3 import signature
@@ -41,6 +41,13 @@ class Round:
     def floor(self) -> Usage:
         """All steps, as if one program had taken them."""
         return Usage(0, 0.0, sum(self.steps.values()), 0)
+
+    @property
+    def least_wall(self) -> float:
+        """Of a backup into S3 that needs no more than an empty one and the floor."""
+        servers = self.bucket.others - self.empty.others
+        unused = min(idle(self.rclone), idle(self.bucket) - idle(self.empty))
+        return self.empty.wall + on_all_processors(self.floor.processor + servers + max(unused, 0.0))
 
 
 def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> Round:

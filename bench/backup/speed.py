@@ -15,7 +15,7 @@ from bench.comparison import at_least, most_memory, timed
 from bench.plan import KIB, Load, Plan
 from bench.report import Row, Section, seconds, size_in_words
 from bench.stage import Stage, staged
-from bench.usage.figures import Pair, median, on_all_processors, others, processor, wall
+from bench.usage.figures import Pair, idle, median, others, processor, wall
 from tests.harness.openbao.server_program import OPENBAO
 
 #: OpenSSL (also AWS-LC) and Go compute SHA-256 without the processor's instructions for it.
@@ -25,8 +25,9 @@ MEANING = """\
 A real server sends a snapshot over TLS. Ours logs in, verifies every checksum, and writes a receipt. The
 peers are `curl -o /dev/null`, `operator raft snapshot save` with `sync`, and `curl | rclone rcat` with our
 part size and concurrency. S3 is MinIO over TLS. The floor is the CPU time of the unavoidable steps.
-The least wall time spreads it, and the CPU time of the servers, over all processors. The least CPU time adds
-that of an empty backup to it. Vault compresses its snapshots, which sets the pace. In seconds:"""
+The least CPU time adds an empty backup, which is mostly the start. So does the least wall time, after it
+has spread over all processors the floor, the servers' CPU time, and the time that both contenders leave idle,
+as while the server prepares the snapshot. Vault compresses snapshots, which sets the pace. In seconds:"""
 HEADINGS = ("server, size, entries", "SHA", "rounds", "curl", "save", "ours, folder", "rclone", "ours, S3")
 CPU = ("its CPU", "floor", "empty", "servers")
 
@@ -64,7 +65,7 @@ class Measured:
         if is_headline(self.load):
             yield at_least(
                 timed(f"{self.name}: S3 against rclone", to_rclone, 0.75 if self.sha else 1.1),
-                (on_all_processors(r.floor.processor + r.bucket.others) / r.rclone.wall for r in self.rounds),
+                (r.least_wall / r.rclone.wall for r in self.rounds),
             )
             to_save = [Pair(each.folder, each.save) for each in self.rounds]
             yield timed(f"{self.name}: folder against save", to_save, 1.1)
@@ -118,7 +119,7 @@ def _measure(outer: Stage, load: Load, plan: Plan) -> Iterator[Measured]:
 
 
 def _notes(headline: Sequence[Measured]) -> Iterator[str]:
-    """The steps of the floor. They show what the switch does to SHA-256."""
+    """The steps of the floor, which show what the switch does to SHA-256, and where the time goes."""
     if has_sha_extensions():
         switch = " and ".join(f"`{name}={value}`" for name, value in WITHOUT_SHA.items())
         yield f'"No SHA": {switch} switch the SHA extensions off in all programs and servers.'
@@ -129,3 +130,10 @@ def _notes(headline: Sequence[Measured]) -> Iterator[str]:
         for name in headline[0].rounds[0].steps
     )
     yield f"The first floor{', with / without them' if len(headline) > 1 else ''}: {', '.join(steps)}."
+    for each in headline:
+        ours, peers = [r.bucket for r in each.rounds], [r.rclone for r in each.rounds]
+        parts = (
+            f"{name} {median(ours, figure):.1f} / {median(peers, figure):.1f}"
+            for name, figure in (("client", processor), ("servers", others), ("idle", idle))
+        )
+        yield f"CPU seconds {'with' if each.sha else 'without'} SHA, ours / rclone: {', '.join(parts)}."

@@ -112,6 +112,11 @@ def others(usage: Usage) -> float:
     return usage.others
 
 
+def idle(usage: Usage) -> float:
+    """Seconds of all processors in which no program ran."""
+    return max(usage.wall * len(os.sched_getaffinity(0)) - usage.processor - usage.others, 0.0)
+
+
 def on_all_processors(seconds: float) -> float:
     """The wall time of so much CPU time, if no processor is ever idle."""
     return seconds / len(os.sched_getaffinity(0))
