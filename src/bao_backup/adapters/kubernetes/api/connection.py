@@ -14,6 +14,7 @@ from aiohttp import ClientSession
 from kubernetes_asyncio.client import ApiClient, Configuration
 from kubernetes_asyncio.config import ConfigException, load_incluster_config, load_kube_config
 
+from bao_backup.adapters.kubernetes.api.kubeconfigs import files_and_context, named_kubeconfig
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 
@@ -28,18 +29,15 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     Raises ConfigurationError when there is no configuration, or it cannot be read.
     """
     found = Configuration()
-    _check_exists(kubeconfig)
     try:
         if IN_POD in os.environ and not kubeconfig and not context:
             load_incluster_config(client_configuration=found)  # type: ignore[no-untyped-call]
         else:
-            await load_kube_config(kubeconfig or None, context or None, client_configuration=found)
+            await load_kube_config(*files_and_context(kubeconfig, context), client_configuration=found)
     except (ConfigException, OSError, ValueError, KeyError, TypeError, yaml.YAMLError) as error:
-        # Only the library's own errors are safe to show: others may quote the file.
-        why = one_line(str(error)) if isinstance(error, ConfigException) else type(error).__name__
         raise ConfigurationError(
-            f"read the kubeconfig {kubeconfig or os.environ.get('KUBECONFIG') or '~/.kube/config'}",
-            why[:300],
+            f"read the kubeconfig {named_kubeconfig(kubeconfig)}",
+            _why(error),
             hint="name a kubeconfig with --kubeconfig, and one of its contexts with --context",
         ) from error
     found.connection_pool_maxsize = (
@@ -47,6 +45,13 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     )
     found.proxy = found.proxy or proxy_for(str(found.host))
     return found
+
+
+def _why(error: Exception) -> str:
+    if isinstance(error, OSError) and error.strerror:
+        return error.strerror.lower()
+    # Only the library's own errors are safe to show: others may quote the file.
+    return one_line(str(error))[:300] if isinstance(error, ConfigException) else type(error).__name__
 
 
 def open_client(configuration: Configuration) -> ApiClient:
@@ -68,12 +73,6 @@ def proxy_for(url: str) -> str | None:
     if not parts.hostname or proxy_bypass(parts.hostname):
         return None
     return getproxies().get(parts.scheme)
-
-
-def _check_exists(kubeconfig: str) -> None:
-    if kubeconfig and not Path(kubeconfig).is_file():
-        hint = "name another with --kubeconfig"
-        raise ConfigurationError(f"read the kubeconfig {kubeconfig}", "there is no such file", hint=hint)
 
 
 def own_namespace() -> str:
