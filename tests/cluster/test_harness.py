@@ -309,6 +309,11 @@ def test_the_image_runs_the_program(control_plane: ControlPlane, operator_image:
 
 
 @pytest.mark.parametrize("server", ["vault", "minio", "api-server"])
+def test_the_bridge_keeps_its_mac_address(real_node: Node) -> None:
+    """3 is Linux's NET_ADDR_SET. Any other address follows the pods, and their ARP entries go stale."""
+    assert Path(f"/sys/class/net/{real_node.network.bridge}/addr_assign_type").read_text().strip() == "3"
+
+
 def test_a_pod_reaches_servers_on_the_host(
     control_plane: ControlPlane,
     operator_image: str,

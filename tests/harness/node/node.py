@@ -94,7 +94,9 @@ class Node(Running):
     def _make_bridge(self) -> None:
         """Create the bridge before the kubelet, which refuses an address that no interface has."""
         bridge = self.network.bridge
-        self._ip("link", "add", bridge, "type", "bridge")
+        # Without a MAC address it borrows a pod's. When that pod ends, the others lose the host for a minute.
+        mac = f"02:00:0a:58:{self.network.number:02x}:01"
+        self._ip("link", "add", bridge, "address", mac, "type", "bridge")
         self._ip("address", "add", f"{self.address}/24", "dev", bridge)
         self._ip("link", "set", bridge, "up")
 
