@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import signal
-import subprocess
 import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from tests.cli.world import plain_environment
+from tests.harness import forks
 from tests.harness.process import SLOWER, wait_until
 from tests.harness.running import Running
 
@@ -39,7 +39,7 @@ class RestoreProcess(Running):
         befalls = str(self._go) if what == "HOLD" else what
         options = json.dumps(dict(retry or QUICK))
         with self._log.open("wb") as log:
-            self._process = subprocess.Popen(
+            self._process = forks.start(
                 [sys.executable, str(PROGRAM), where, befalls, options, str(self._file)],
                 env=plain_environment(**to_environment(settings)),
                 stdout=log,

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.harness import forks
 from tests.harness.errors import HarnessError
 from tests.harness.running import Running
 
@@ -105,12 +106,15 @@ class ServerProcess(Running):
         *,
         log: Path,
         variables: Mapping[str, str] | None = None,
+        forked: bool = False,
     ) -> None:
+        """With `forked`, a command of bao-backup comes from `forks`."""
         self.name = name
+        self.forked = forked
         self.command = [str(part) for part in command]
         self.log = log
         self.variables = dict(variables or {})
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | forks.Forked | None = None
 
     @property
     def running(self) -> bool:
@@ -131,17 +135,11 @@ class ServerProcess(Running):
         self.log.parent.mkdir(parents=True, exist_ok=True)
         self._process = _starter.submit(self._spawn).result()
 
-    def _spawn(self) -> subprocess.Popen[bytes]:
+    def _spawn(self) -> subprocess.Popen[bytes] | forks.Forked:
         wrapper = [sys.executable, "-I", "-S", "-c", DIES_WITH_PARENT, str(os.getpid())]
+        command = self.command if self.forked else [*wrapper, *self.command]
         with self.log.open("ab") as log:
-            return subprocess.Popen(
-                [*wrapper, *self.command],
-                env=os.environ | self.variables,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
+            return forks.start(command, env=os.environ | self.variables, stdout=log, stderr=log)
 
     def wait_ready(self, probe: Callable[[], bool], *, seconds: float = 30) -> None:
         """Wait until `probe` returns true; raises at once if the process ended instead."""
@@ -172,6 +170,8 @@ class ServerProcess(Running):
         process = self._process
         if process is None or process.returncode is not None:
             return True
+        if isinstance(process, forks.Forked):
+            return process.has_ended()
         # Looks without reaping: until then the pid, and so the session's group, is surely ours.
         return os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG) is not None
 

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
-from tests.harness import client
+from tests.harness import client, forks
 from tests.harness.process import SLOWER
 from tests.managers.site import Site
 
@@ -30,7 +30,7 @@ def ask(site: Site, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a command that talks to the manager."""
     name, *rest = arguments
     line = command(name, "--state", site.state, *rest)
-    return subprocess.run(line, check=False, capture_output=True, text=True, timeout=TIMEOUT)
+    return forks.run(line, timeout=TIMEOUT)
 
 
 class Serving:

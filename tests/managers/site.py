@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
+from tests.harness import forks
 from tests.harness.process import wait_until
 from tests.harness.running import Running
 
@@ -118,7 +119,7 @@ class Site:
         command = [sys.executable, str(PROGRAM), str(self.config), str(self.secrets), str(self.state)]
         options = {"die": die, "mostRuns": most_runs, "grace": grace}
         with self.log.open("ab") as log:
-            process = subprocess.Popen([*command, json.dumps(options)], stdout=log, stderr=log)
+            process = forks.start([*command, json.dumps(options)], stdout=log, stderr=log)
         return ManagerProcess(process, self)
 
     def ask(self, name: str = "bao") -> str:
@@ -225,7 +226,7 @@ def _is_known(folder: RunFolder) -> bool:
 class ManagerProcess(Running):
     """A manager, ended with its `with` block at the latest."""
 
-    def __init__(self, process: subprocess.Popen[bytes], site: Site) -> None:
+    def __init__(self, process: subprocess.Popen[bytes] | forks.Forked, site: Site) -> None:
         self._process = process
         self._site = site
 

@@ -19,6 +19,7 @@ from typing import Any
 
 import yaml
 from msgspec.structs import replace
+from tests.harness import forks, trust
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, create_token
@@ -111,25 +112,10 @@ class Running:
         self._begun = time.monotonic()
         with log.with_suffix(".out").open("wb") as out, log.with_suffix(".err").open("wb") as err:
             # In a session of its own, as a service is: a signal to the tests is not one to it.
-            self.process = subprocess.Popen(
-                command,
-                env=dict(variables),
-                stdin=subprocess.DEVNULL,
-                stdout=out,
-                stderr=err if terminal is None else terminal,
-                start_new_session=True,
+            self.process = forks.start(
+                command, env=variables, stdout=out, stderr=err if terminal is None else terminal
             )
-        witness.saw(f"command line of {command[3:5]}", self._command_line(command))
-
-    def _command_line(self, command: Sequence[str]) -> bytes:
-        """The command line from the system, or the given one if the process has already ended.
-
-        The system shows nothing in the first instant after the start, so it is asked again.
-        """
-        shown = b""
-        while not shown and self.process.poll() is None:
-            shown = Path(f"/proc/{self.pid}/cmdline").read_bytes()
-        return shown or b"\0".join(os.fsencode(argument) for argument in command)
+        witness.saw(f"command line of {command[3:5]}", "\0".join(map(str, command)))
 
     @property
     def pid(self) -> int:
@@ -306,4 +292,5 @@ class Site:
             "LANG": "C.UTF-8",
             "AWS_METADATA_ENDPOINT": NOWHERE,
             "AWS_EC2_METADATA_SERVICE_ENDPOINT": NOWHERE,
+            **trust.OF_TESTS,
         }

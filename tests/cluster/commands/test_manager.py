@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,6 +12,7 @@ from typing import Any
 import pytest
 from tests.cli.world import CONFIGURING, Answer
 from tests.cluster.operator.site import Site
+from tests.harness import forks
 from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, SaysNothing
 
 from bao_backup.adapters.kubernetes.api.names import KEY, TRIGGER
@@ -26,13 +26,10 @@ def command(*arguments: str | Path, kubeconfig: Path | None) -> Answer:
     """The program, configured only by this kubeconfig."""
     variables = {name: value for name, value in os.environ.items() if not name.startswith(CONFIGURING)}
     variables.pop("KUBECONFIG", None)
-    done = subprocess.run(
+    done = forks.run(
         [sys.executable, "-m", "bao_backup", *map(str, arguments)],
         env=variables | ({"KUBECONFIG": str(kubeconfig)} if kubeconfig else {}),
-        capture_output=True,
-        text=True,
         timeout=360,
-        check=False,
     )
     return Answer(done.returncode, done.stdout, done.stderr)
 

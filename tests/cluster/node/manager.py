@@ -47,6 +47,7 @@ class Release(Running):
             log,
             lease=NAMESPACE,
             name="e2e",
+            forked=True,
             options=(
                 *("--lease-name", RELEASE, "--image", image, "--image-pull-policy", "Never"),
                 *options,

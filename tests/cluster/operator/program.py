@@ -36,6 +36,7 @@ class Operator(Running):
         lease: str = "",
         name: str = "operator",
         options: Sequence[str] = (),
+        forked: bool = False,
     ) -> None:
         """It manages `namespaces`, all if none is named; `lease` is the namespace of its Lease, if any."""
         (self.port,) = free_ports(1)
@@ -52,6 +53,7 @@ class Operator(Running):
             ],
             log=log,
             variables={"POD_NAME": name},
+            forked=forked,
         )
 
     @property

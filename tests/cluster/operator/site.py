@@ -128,6 +128,7 @@ class Site:
             lease=self.namespace if lease else "",
             name=name,
             options=options,
+            forked=True,
         )
         self._operators.append(operator)
         return operator

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from tests.harness import forks
 from tests.harness.openbao.cluster import SERVER_NAME, RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, enable_approle
 from tests.harness.proxies.tcp_proxy import TcpProxy
@@ -39,9 +40,7 @@ class Shell:
         ]
         variables = {"HOME": str(self.folder), "PATH": os.environ["PATH"], **self.variables}
         keys = (self.folder / "keys").read_text()
-        done = subprocess.run(
-            command, cwd=self.folder, env=variables, input=keys, capture_output=True, text=True, check=False
-        )
+        done = forks.run(command, cwd=self.folder, env=variables, typed=keys)
         assert done.returncode == code, done.stdout + done.stderr
         return done
 

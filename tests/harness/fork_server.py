@@ -1,0 +1,113 @@
+"""A Python that has imported all of bao-backup, and forks a process for each request of `forks`.
+
+A request is four descriptors: a connection, and the three standard streams. Over the connection come the
+arguments, variables and folder; back go the pid, and later the exit code.
+"""
+
+import atexit
+import gc
+import importlib
+import os
+import pkgutil
+import runpy
+import select
+import signal
+import socket
+import sys
+import threading
+import time
+from contextlib import suppress
+from multiprocessing.connection import Connection
+
+import bao_backup
+
+#: What the program imports only when it needs it, and needs often.
+LAZY = ("botocore.auth", "botocore.config", "cryptography.hazmat.primitives.ciphers.aead", "zoneinfo")
+#: These load a cloud's library, which takes its metadata address from the variables at the import.
+NOT_YET = ("__main__", "federation", "profile", "token_services", "logins.aws", "logins.azure", "logins.gcp")
+
+
+def serve(requests):
+    """Returns only in the process of a program, with the descriptors of its request."""
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    while descriptors := socket.recv_fds(requests, 1, 4)[1]:
+        if os.fork() == 0:
+            requests.close()
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+            if pid := os.fork():
+                watch(pid, *descriptors)
+            return descriptors
+        for each in descriptors:
+            os.close(each)
+    os._exit(0)
+
+
+def watch(pid, line, *streams):
+    """Send the program's exit code. It is reaped only after the test has hung up, so its pid stays valid."""
+    for each in streams:
+        os.close(each)
+    test = Connection(line)
+
+    def report():
+        end = os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+        with suppress(OSError):  # the test is gone
+            test.send(("code", end.si_status if end.si_code == os.CLD_EXITED else -end.si_status))
+
+    reporter = threading.Thread(target=report)
+    reporter.start()
+    hung_up = select.poll()
+    hung_up.register(line, select.POLLRDHUP)
+    hung_up.poll()
+    os.kill(pid, signal.SIGKILL)
+    reporter.join()
+    os.waitpid(pid, 0)
+    os._exit(0)
+
+
+def become(line, *streams):
+    """Run the requested program, as Python's command line would."""
+    with Connection(line) as test:
+        words, variables, folder = test.recv()
+        for number, stream in enumerate(streams):
+            os.dup2(stream, number)
+            os.close(stream)
+        os.setsid()
+        os.chdir(folder)
+        os.environ.clear()
+        os.environ.update(variables)
+        time.tzset()
+        test.send(("pid", os.getpid()))
+    if words[0] == "-m":
+        sys.path[0], sys.argv = folder, words[1:]
+        runpy.run_module(words[1], run_name="__main__", alter_sys=True)
+    else:
+        sys.path[0], sys.argv = os.path.dirname(words[0]), words
+        runpy.run_path(words[0], run_name="__main__")
+
+
+def leave(code):
+    """Exit as Python does, except that it does not free every module: that would take most of the time."""
+    threading._shutdown()
+    atexit._run_exitfuncs()
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(code)
+
+
+if __name__ == "__main__":
+    gc.disable()
+    found = pkgutil.walk_packages(bao_backup.__path__, "bao_backup.")
+    for name in (*LAZY, *(each.name for each in found if not each.name.endswith(NOT_YET))):
+        importlib.import_module(name)
+    if loaded := sys.modules.keys() & {"google.auth", "azure.identity", "botocore.session"}:
+        sys.exit(f"{loaded} would miss each test's variables: add the module that imports it to NOT_YET")
+    gc.freeze()
+    gc.enable()
+    request = serve(socket.socket(fileno=int(sys.argv[1])))
+    try:
+        become(*request)
+    except SystemExit as end:
+        if not isinstance(end.code, int):
+            raise
+        leave(end.code)
+    leave(0)

@@ -1,0 +1,85 @@
+"""A forked program cannot be told from one that was started."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+
+import pytest
+from tests.harness import forks
+from tests.harness.process import wait_until
+from tests.project.tree import ROOT
+from tests.servers.harness.test_process import FOREVER, is_there
+
+REPORT = """
+import atexit, json, os, signal, sys, threading, time
+json.dump({
+    "words": sys.argv, "name": __name__, "folder": os.getcwd(), "input": sys.stdin.read(),
+    "variables": dict(os.environ), "zone": time.tzname, "descriptors": sorted(os.listdir("/proc/self/fd")),
+    "leads": os.getsid(0) == os.getpid(), "buffered": not sys.stdout.write_through,
+    "handlers": [str(signal.getsignal(each)) for each in (signal.SIGTERM, signal.SIGCHLD, signal.SIGPIPE)],
+}, sys.stderr)
+threading.Timer(0.05, print, ["a thread is waited for"]).start()
+atexit.register(print, "then the exit functions run")
+"""
+VARIABLES = {"LANG": "C.UTF-8", "TZ": "Asia/Tokyo", "OWN": "ü"}
+
+
+def both(words, folder):
+    """The forked run and the started one."""
+    command, given = [sys.executable, *map(str, words)], {"env": VARIABLES, "cwd": folder}
+    started = subprocess.run(
+        command, input="typed", capture_output=True, text=True, start_new_session=True, check=False, **given
+    )
+    return forks.run(command, typed="typed", **given), started
+
+
+@pytest.mark.parametrize(
+    ("end", "code"),
+    [("", 0), ("sys.exit(5)", 5), ("sys.exit()", 0), ("os.kill(os.getpid(), signal.SIGTERM)", -15)],
+)
+def test_a_script(tmp_path, end, code):
+    """It sees the same process, and ends in the same way."""
+    (tmp_path / "script.py").write_text(f"{REPORT}\nsys.stderr.flush()\n{end}")
+    forked, started = both([tmp_path / "script.py", "a word"], tmp_path)
+    assert (forked.returncode, started.returncode, forked.stdout) == (code, code, started.stdout)
+    assert json.loads(forked.stderr) == json.loads(started.stderr)
+
+
+def test_a_defect_has_its_traceback(tmp_path):
+    """Tests look for it in logs."""
+    (tmp_path / "script.py").write_text("1 / 0")
+    for done in both([tmp_path / "script.py"], tmp_path):
+        assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "ZeroDivisionError: division by zero")
+
+
+@pytest.mark.parametrize("line", ["--version", "list --help", "nonsense", "status --kubeconfig none"])
+def test_the_program(tmp_path, line):
+    """The same output and exit code."""
+    forked, started = both(["-m", "bao_backup", *line.split()], tmp_path)
+    assert vars(forked) == vars(started)
+
+
+def test_a_time_limit(tmp_path):
+    """A program that hangs does not hang its test."""
+    (tmp_path / "script.py").write_text(FOREVER)
+    with pytest.raises(subprocess.TimeoutExpired):
+        forks.run([sys.executable, tmp_path / "script.py"], timeout=0.2)
+
+
+def test_it_ends_with_the_tests(tmp_path):
+    """Even when they are killed."""
+    (tmp_path / "script.py").write_text(FOREVER)
+    code = f"""
+import sys, time
+from tests.harness import forks
+process = forks.start([sys.executable, {str(tmp_path / "script.py")!r}], stdout=sys.stderr, stderr=sys.stderr)
+print(process.pid, flush=True)
+time.sleep(600)
+"""
+    with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, cwd=ROOT) as parent:
+        pid = int(parent.stdout.readline())
+        assert is_there(pid)
+        os.kill(parent.pid, signal.SIGKILL)
+    wait_until("the program to end", lambda: not is_there(pid), seconds=5)
