@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import select
 import ssl
+import weakref
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -56,28 +58,44 @@ def request(
         return _exchange(connection, method, url, body, headers or {})
 
 
-class Reader:
-    """Sends GET requests over connections that it keeps: a handshake costs more than most answers."""
+class Connections:
+    """Sends requests to one server over connections that it keeps: a handshake costs more than an answer."""
 
-    def __init__(self, url: str, context: ssl.SSLContext) -> None:
+    def __init__(self, url: str, context: ssl.SSLContext | None) -> None:
         self._url, self._context = url, context
         self._idle: SimpleQueue[HTTPConnection] = SimpleQueue()
+        weakref.finalize(self, _close_all, self._idle)
 
-    def get(self, path: str) -> Answer:
-        """As `request`."""
-        with suppress(Empty, HarnessError):  # none is kept, or the server has closed it
-            return self._over(self._idle.get_nowait(), path)
-        return self._over(connect(self._url, self._context), path)
-
-    def _over(self, connection: HTTPConnection, path: str) -> Answer:
-        answer = _exchange(connection, "GET", self._url + path, b"", {})
-        self._idle.put(connection)
+    def request(
+        self, method: str, path: str, body: bytes, headers: Mapping[str, str], timeout: float
+    ) -> Answer:
+        """As the module's `request`."""
+        connection = self._kept(timeout) or connect(self._url, self._context, timeout)
+        answer = _exchange(connection, method, self._url + path, body, headers)
+        if connection.sock is not None:
+            self._idle.put(connection)
         return answer
+
+    def _kept(self, timeout: float) -> HTTPConnection | None:
+        with suppress(Empty):
+            while connection := self._idle.get_nowait():
+                # An idle connection is readable only if the server has closed it.
+                ended = select.poll()
+                ended.register(connection.sock, select.POLLIN)
+                if not ended.poll(0):
+                    connection.sock.settimeout(timeout)
+                    return connection
+                connection.close()
+        return None
 
     def close(self) -> None:
         """Close the kept connections."""
-        while not self._idle.empty():
-            self._idle.get().close()
+        _close_all(self._idle)
+
+
+def _close_all(idle: SimpleQueue[HTTPConnection]) -> None:
+    while not idle.empty():
+        idle.get().close()
 
 
 def _exchange(

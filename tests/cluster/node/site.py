@@ -75,7 +75,7 @@ class NodeSite:
         """Let the witness see every object, the log of every pod, and every receipt."""
         shown = self.plane.kubectl("get", _SHOWN, "-n", self.namespace, "-o", "yaml")
         self.witness.saw(f"objects of {self.namespace}", shown)
-        for pod in self.plane.objects("pods", self.namespace):
+        for pod in self.plane.pods(self.namespace):
             name = pod["metadata"]["name"]
             if any("terminated" in each["state"] for each in pod["status"].get("containerStatuses", ())):
                 self.witness.saw(f"log of {name}", self.plane.kubectl("logs", name, "-n", self.namespace))

@@ -46,7 +46,7 @@ def rolled_out(site: NodeSite) -> None:
 
 def pods(site: NodeSite) -> dict[str, Any]:
     """The managers' pods that are not about to go, by their names."""
-    found = site.plane.objects("pods", NAMESPACE, SELECTOR)
+    found = site.plane.pods(NAMESPACE, SELECTOR)
     return {each["metadata"]["name"]: each for each in found if "deletionTimestamp" not in each["metadata"]}
 
 
@@ -125,7 +125,7 @@ def test_a_rollout_loses_nothing(node_site: NodeSite) -> None:
 def test_it_goes_without_a_trace_but_the_lease(node_site: NodeSite, installed: Release) -> None:
     """After the uninstallation, only documents, their status and the Lease are left."""
     installed.stop()
-    node_site.until("the pods to end", lambda: not node_site.plane.objects("pods", NAMESPACE, SELECTOR))
+    node_site.until("the pods to end", lambda: not node_site.plane.pods(NAMESPACE, SELECTOR))
     assert node_site.backup("bao")["successfulBackups"] == 1
     left = node_site.plane.kubectl(
         "get", "deployments,services,serviceaccounts,roles,leases", "-n", NAMESPACE, "-o", "name"

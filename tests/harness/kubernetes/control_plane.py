@@ -15,6 +15,7 @@ from enum import StrEnum
 from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from tests.harness import build, client
 from tests.harness.certificates import LOOPBACK, Authority
@@ -83,7 +84,7 @@ class ControlPlane(Running):
         self._context = self.authority.client_context()
         self._admin_context = self.authority.client_context()
         self._admin_context.load_cert_chain(admin.certificate, admin.key)
-        self._reader = client.Reader(self.url, self._admin_context)
+        self._connections = client.Connections(self.url, self._admin_context)
         self.etcd = self._process("etcd", control_plane_commands.etcd(self._settings))
         self.api_server = self._process(
             "kube-apiserver", [*control_plane_commands.api_server(self._settings), *api_arguments]
@@ -127,7 +128,7 @@ class ControlPlane(Running):
 
     def stop(self) -> None:
         """End all parts."""
-        self._reader.close()
+        self._connections.close()
         for process in reversed([self.etcd, self.api_server, *self.parts.values()]):
             process.stop(grace=3)
 
@@ -181,14 +182,11 @@ class ControlPlane(Running):
         self, method: str, path: str, body: Any = None, *, timeout: float = client.TIMEOUT, user: str = ""
     ) -> client.Answer:
         """One request as the administrator or as `user`, whatever its status; faster than kubectl."""
-        if (method, timeout, user) == ("GET", client.TIMEOUT, ""):
-            return self._reader.get(path)
-        return client.request(
+        return self._connections.request(
             method,
-            self.url + path,
+            path,
             body=json.dumps(body).encode() if body is not None else b"",
             headers={"Content-Type": "application/json"} | ({"Impersonate-User": user} if user else {}),
-            context=self._admin_context,
             timeout=timeout,
         )
 
@@ -265,6 +263,12 @@ class ControlPlane(Running):
         """All objects of a kind in a namespace, `labels` being a label selector."""
         output = self.kubectl("get", kind, "-n", namespace, "-o", "json", "-l", labels)
         items: list[dict[str, Any]] = json.loads(output)["items"]
+        return items
+
+    def pods(self, namespace: str, labels: str = "") -> list[dict[str, Any]]:
+        """As `objects`, but without the start of kubectl: tests ask for them again and again."""
+        answer = self.request("GET", f"/api/v1/namespaces/{namespace}/pods?labelSelector={quote(labels)}")
+        items: list[dict[str, Any]] = answer.json()["items"]
         return items
 
     def delete(self, kind: str, name: str, namespace: str = "default") -> None:

@@ -44,7 +44,7 @@ def message(control_plane: ControlPlane, name: str, namespace: str = "default") 
 
 def pods(control_plane: ControlPlane, name: str, namespace: str = "default") -> list[dict[str, Any]]:
     """The pods of a Job."""
-    return control_plane.objects("pods", namespace, f"batch.kubernetes.io/job-name={name}")
+    return control_plane.pods(namespace, f"batch.kubernetes.io/job-name={name}")
 
 
 def _said_of_pods(control_plane: ControlPlane, name: str, namespace: str) -> str:

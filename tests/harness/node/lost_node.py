@@ -35,7 +35,7 @@ def lost(node: Node) -> Iterator[None]:
 
 
 def _unreachable(node: Node) -> bool:
-    taints = node.control_plane.get("node", node.name)["spec"].get("taints", [])
+    taints = node.control_plane.request("GET", f"/api/v1/nodes/{node.name}").json()["spec"].get("taints", [])
     return any(
         each["key"] == "node.kubernetes.io/unreachable" and each["effect"] == "NoExecute" for each in taints
     )

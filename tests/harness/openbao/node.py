@@ -69,6 +69,7 @@ class RaftNode:
         if authority and self._context and place.demands_certificate:
             issued = authority.issue(f"{place.name}-client", ())
             self._context.load_cert_chain(issued.certificate, issued.key)
+        self._connections = client.Connections(self.url, self._context)
         configuration = folder / "server.hcl"
         self.process = ServerProcess(
             f"{program.binary.name} {self.name}",
@@ -164,12 +165,11 @@ class RaftNode:
         self, method: str, path: str, body: Any = None, *, token: str = "", timeout: float = client.TIMEOUT
     ) -> client.Answer:
         """One request to this very node, whatever its answer's status."""
-        return client.request(
+        return self._connections.request(
             method,
-            f"{self.url}/v1/{path}",
+            f"/v1/{path}",
             body=json.dumps(body).encode() if body is not None else b"",
             headers={"X-Vault-Token": token} if token else {},
-            context=self._context,
             timeout=timeout,
         )
 
