@@ -55,10 +55,16 @@ def _signals_as_before() -> Iterator[None]:
             signal.signal(number, handler)
 
 
+def pytest_collection() -> None:
+    """Nearly all that is made now stays, so the garbage collector would search in vain."""
+    gc.disable()
+
+
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Keep the collected tests out of garbage collections, which stop all stand-ins and proxies."""
     gc.collect()
     gc.freeze()
+    gc.enable()
     # Hypothesis asks the collector who holds its generator, and does not see a frozen holder.
     session.config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random`")
 

@@ -65,7 +65,7 @@ def plant(name: str, body: bytes, receipt: bytes | None = None) -> Callable[[Wor
 
 def bomb() -> bytes:
     """A gigabyte of zeros in a megabyte."""
-    pack = zlib.compressobj(9, zlib.DEFLATED, 31)
+    pack = zlib.compressobj(9, zlib.DEFLATED, 31, strategy=zlib.Z_RLE)
     return b"".join(pack.compress(bytes(1 << 20)) for _ in range(1024)) + pack.flush()
 
 

@@ -57,7 +57,7 @@ def render(values: Values, *, release: str = "bao-backup", namespace: str = "bao
 @functools.cache
 def _rendered(values: str, release: str, namespace: str) -> list[Object]:
     text = render_text(json.loads(values), release=release, namespace=namespace)
-    return [each for each in yaml.safe_load_all(text) if each]
+    return [each for each in yaml.load_all(text, Loader=yaml.CSafeLoader) if each]
 
 
 def of_kind(objects: Sequence[Object], kind: str) -> list[Object]:

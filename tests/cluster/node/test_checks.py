@@ -81,6 +81,7 @@ def test_backups_are_read_again(site: NodeSite) -> None:
     )
     scrub = site.cluster("read")["status"]["backup"]["scrub"]
     assert scrub["last"]["outcome"] == "Passed"
+    site.plane.delete("openbaocluster", "read", site.namespace)
 
 
 def test_backups_are_copied(site: NodeSite) -> None:

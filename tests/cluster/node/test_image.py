@@ -45,7 +45,7 @@ def built(image_archive: Path) -> Image:
     return Image(configuration, entries)
 
 
-def read(archive: tarfile.TarFile, name: str) -> bytes:
+def read(archive: tarfile.TarFile, name: str | tarfile.TarInfo) -> bytes:
     """A file of an archive."""
     file = archive.extractfile(name)
     assert file is not None, name
@@ -55,7 +55,7 @@ def read(archive: tarfile.TarFile, name: str) -> bytes:
 def contents(layer: tarfile.TarFile) -> Iterator[tuple[tarfile.TarInfo, bytes]]:
     """Each entry, with the bytes of a file."""
     for entry in layer:
-        yield entry, read(layer, entry.name) if entry.isfile() else b""
+        yield entry, read(layer, entry) if entry.isfile() else b""
 
 
 def test_it_has_the_program_alone(built: Image) -> None:

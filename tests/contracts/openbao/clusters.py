@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from enum import StrEnum
+from functools import cache
 from hashlib import sha256
 from pathlib import Path
 from random import Random
@@ -318,6 +319,10 @@ class OnSockets(InDevelopment):
             proxy.go_away()
 
 
+#: A key takes longer to make than most of these tests take.
+_shared_issuer = cache(TokenIssuer)
+
+
 class InOpenBao(OverHttp):
     """Three nodes of a real OpenBao."""
 
@@ -327,7 +332,7 @@ class InOpenBao(OverHttp):
         super().__init__(folder, cluster.ca_file, tuple(cluster.addresses))
         self.cluster = cluster
         self._other = other
-        self._issuer = TokenIssuer()
+        self._issuer = _shared_issuer()
 
     def credentials(self, method: AuthMethod, rights: Rights) -> dict[str, str]:
         good = rights is not Rights.WRONG

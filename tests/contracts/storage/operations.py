@@ -18,7 +18,8 @@ def blocks(count: int, size: int = MIB, seed: int = 7) -> Iterator[bytes]:
     """Fresh blocks that differ from one another and are the same each time."""
     source = random.Random(seed)
     for _ in range(count):
-        yield source.randbytes(size)
+        # A prime length, so that no part of an upload is like another. All random bytes would take longer.
+        yield (source.randbytes(min(size, 40_009)) * (size // 40_009 + 1))[:size]
 
 
 def read(store: Store, key: str = KEY) -> bytes:

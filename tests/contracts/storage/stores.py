@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cache
 from itertools import count
 from pathlib import Path
 
@@ -141,12 +142,17 @@ def in_azurite(request: pytest.FixtureRequest) -> Place:
     )
 
 
+@cache
+def _google_key() -> str:
+    return AccountKey().file
+
+
 def in_fake_gcs(request: pytest.FixtureRequest) -> Place:
     """A bucket of a real fake-gcs-server. Unfinished uploads cannot be listed, as with Google."""
     server: FakeGcs = request.getfixturevalue("fake_gcs")
     bucket: str = request.getfixturevalue("gcs_bucket")
     settings = Target(provider=Provider.GCS, bucket=bucket, endpoint=server.url, part_size=5 * 1024 * 1024)
-    credentials = {"credentials.json": AccountKey().file}
+    credentials = {"credentials.json": _google_key()}
     return Place(
         open_store(settings, credentials),
         Provider.GCS.facts.traits,
