@@ -1,14 +1,20 @@
 """Several kubeconfigs lead to the cluster that kubectl would use."""
 
 import asyncio
+import json
 import os
 import subprocess
 
 import pytest
+import yaml
+from aiohttp import web
+from aiohttp.test_utils import TestServer as Server
 from tests.harness import build
 
 from bao_backup.adapters.kubernetes.api.connection import IN_POD, connect
 from bao_backup.core.errors.configuration import ConfigurationError
+
+SERVER = "https://127.0.0.1:1"
 
 
 @pytest.fixture(autouse=True)
@@ -75,3 +81,60 @@ def test_no_file_is_one_plain_error(tmp_path, monkeypatch, caplog, variable, wor
     with pytest.raises(ConfigurationError, match=words):
         asyncio.run(connect())
     assert caplog.messages == []
+
+
+def document(user):
+    """A kubeconfig of one cluster, with this user."""
+    parts = {"cluster": {"server": SERVER}, "user": user, "context": {"cluster": "a", "user": "a"}}
+    return json.dumps({"current-context": "a"} | {f"{k}s": [{"name": "a", k: v}] for k, v in parts.items()})
+
+
+def test_a_pipe(monkeypatch):
+    """As in `KUBECONFIG=<(sops -d FILE)`."""
+    reading, writing = os.pipe()
+    with open(reading, "rb"):
+        with open(writing, "w", encoding="utf-8") as pipe:
+            pipe.write(document({"token": "none"}))
+        monkeypatch.setenv("KUBECONFIG", f"/dev/fd/{reading}")
+        assert asyncio.run(connect()).host == SERVER
+
+
+def test_in_a_pod_a_kubeconfig_comes_first(tmp_path, monkeypatch):
+    """A pipeline that runs in one cluster acts on the other one that it names."""
+    monkeypatch.setenv(IN_POD, "127.0.0.1")
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "2")
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    (tmp_path / "config").write_text(document({"token": "none"}))
+    assert asyncio.run(connect()).host == SERVER
+
+
+def test_a_missing_login_program_is_named(tmp_path):
+    """Not the kubeconfig, which exists."""
+    plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-plugin"}
+    (tmp_path / "config").write_text(document({"exec": plugin}))
+    with pytest.raises(ConfigurationError, match="no-such-plugin: no such file"):
+        asyncio.run(connect(str(tmp_path / "config")))
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning:kubernetes_asyncio")
+def test_a_renewed_openid_token_is_used_and_saved(tmp_path):
+    """The issuer may accept each refresh token only once."""
+
+    async def issuer(request):
+        tokens = {"id_token": "a.b.c", "refresh_token": "next"}
+        return web.json_response(tokens | {"token_endpoint": f"http://{request.host}/token"})
+
+    async def renewed():
+        app = web.Application()
+        app.router.add_route("*", "/{any:.*}", issuer)
+        async with Server(app) as server:
+            settings = {"client-id": "a", "client-secret": "b", "refresh-token": "first"}
+            settings["idp-issuer-url"] = f"http://127.0.0.1:{server.port}"
+            (tmp_path / "config").write_text(
+                document({"auth-provider": {"name": "oidc", "config": settings}})
+            )
+            return await connect(str(tmp_path / "config"))
+
+    assert asyncio.run(renewed()).api_key == {"BearerToken": "Bearer a.b.c"}
+    (user,) = yaml.safe_load((tmp_path / "config").read_text())["users"]
+    assert user["user"]["auth-provider"]["config"]["refresh-token"] == "next"

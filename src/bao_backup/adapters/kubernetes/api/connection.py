@@ -12,9 +12,9 @@ from urllib.request import getproxies, proxy_bypass
 import yaml
 from aiohttp import ClientSession
 from kubernetes_asyncio.client import ApiClient, Configuration
-from kubernetes_asyncio.config import ConfigException, load_incluster_config, load_kube_config
+from kubernetes_asyncio.config import ConfigException, load_incluster_config
 
-from bao_backup.adapters.kubernetes.api.kubeconfigs import files_and_context, named_kubeconfig
+from bao_backup.adapters.kubernetes.api.kubeconfigs import existing_files, load_files, usual_kubeconfig
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 
@@ -24,22 +24,31 @@ ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
-    """The connection to the API server: from the kubeconfig if it is given or if this is not a pod.
+    """The connection to the API server: from a kubeconfig if there is one, or else the pod's own.
 
     Raises ConfigurationError when there is no configuration, or it cannot be read.
     """
     found = Configuration()
+    doing = f"read the kubeconfig {kubeconfig or usual_kubeconfig()}"
+    files = existing_files(kubeconfig)
+    if not files and (kubeconfig or context or IN_POD not in os.environ):
+        raise ConfigurationError(doing, "there is no such file", hint="name another with --kubeconfig")
     try:
-        if IN_POD in os.environ and not kubeconfig and not context:
-            load_incluster_config(client_configuration=found)  # type: ignore[no-untyped-call]
+        if files:
+            await load_files(files, context, found)
         else:
-            await load_kube_config(*files_and_context(kubeconfig, context), client_configuration=found)
-    except (ConfigException, OSError, ValueError, KeyError, TypeError, yaml.YAMLError) as error:
-        raise ConfigurationError(
-            f"read the kubeconfig {named_kubeconfig(kubeconfig)}",
-            _why(error),
-            hint="name a kubeconfig with --kubeconfig, and one of its contexts with --context",
-        ) from error
+            load_incluster_config(client_configuration=found)  # type: ignore[no-untyped-call]
+    except (
+        ConfigException,
+        OSError,
+        ValueError,
+        KeyError,
+        TypeError,
+        AttributeError,
+        yaml.YAMLError,
+    ) as error:
+        hint = "name a kubeconfig with --kubeconfig, and one of its contexts with --context"
+        raise ConfigurationError(doing, _why(error), hint=hint) from error
     found.connection_pool_maxsize = (
         0  # no limit: each watch holds a connection, and callers bound their calls
     )
@@ -49,7 +58,8 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
 
 def _why(error: Exception) -> str:
     if isinstance(error, OSError) and error.strerror:
-        return error.strerror.lower()
+        # It may be a file or a program that the kubeconfig names.
+        return f"{error.filename}: {error.strerror.lower()}" if error.filename else error.strerror.lower()
     # Only the library's own errors are safe to show: others may quote the file.
     return one_line(str(error))[:300] if isinstance(error, ConfigException) else type(error).__name__
 

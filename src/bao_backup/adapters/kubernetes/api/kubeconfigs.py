@@ -5,29 +5,44 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-import yaml
-
-from bao_backup.core.errors.configuration import ConfigurationError
-
-
-def named_kubeconfig(kubeconfig: str) -> str:
-    """The file of --kubeconfig, or else the list in KUBECONFIG, or else the usual file."""
-    return kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
+from kubernetes_asyncio.client import Configuration
+from kubernetes_asyncio.config import ConfigException
+from kubernetes_asyncio.config.kube_config import KubeConfigLoader, KubeConfigMerger
 
 
-def files_and_context(kubeconfig: str, context: str) -> tuple[str, str | None]:
-    """The list of files that exist and are not empty, and the context.
+def usual_kubeconfig() -> str:
+    """The list of files in KUBECONFIG, or else the default file."""
+    return os.environ.get("KUBECONFIG") or "~/.kube/config"
 
-    The first file with a current context decides. The library would take the last: another cluster.
 
-    Raises ConfigurationError if there is no file, OSError, ValueError or YAMLError if one is unreadable.
+def existing_files(kubeconfig: str) -> list[str]:
+    """The file of --kubeconfig, or else the usual ones, without those that do not exist."""
+    if kubeconfig:
+        return [kubeconfig] if Path(kubeconfig).exists() else []
+    paths = (os.path.expanduser(each) for each in usual_kubeconfig().split(os.pathsep))
+    return [path for path in paths if os.path.exists(path)]
+
+
+async def load_files(files: list[str], context: str, into: Configuration) -> None:
+    """Load the named context, or else the first current one. The library would take the last.
+
+    Raises ConfigException, and whatever the library raises for a file that it cannot read.
     """
-    paths = [os.path.expanduser(each) for each in named_kubeconfig(kubeconfig).split(os.pathsep) if each]
-    found = {path: yaml.safe_load(Path(path).read_bytes()) for path in paths if Path(path).is_file()}
-    usable = {path: content for path, content in found.items() if content is not None}
-    if not usable:
-        why = "it is empty" if found else "there is no such file"
-        hint = "name another with --kubeconfig"
-        raise ConfigurationError(f"read the kubeconfig {named_kubeconfig(kubeconfig)}", why, hint=hint)
-    current = (content.get("current-context") for content in usable.values() if isinstance(content, dict))
-    return os.pathsep.join(usable), context or next(filter(None, current), None)
+    filled = [file for file in files if not _is_empty(Path(file))]
+    if not filled:
+        raise ConfigException("it is empty")
+    merged = KubeConfigMerger(os.pathsep.join(filled))
+    current = (content.get("current-context") for content in merged.config_files.values())
+    loader = KubeConfigLoader(
+        merged.config,
+        active_context=context or next(filter(None, current), None),
+        config_base_path=None,
+        # For a renewed OpenID token. The library's own choice fails, after the old token is spent.
+        config_persister=lambda _: merged.save_changes(),
+    )
+    await loader.load_and_set(into)
+
+
+def _is_empty(path: Path) -> bool:
+    """A pipe has no size, and can be read only once."""
+    return path.is_file() and not path.stat().st_size
