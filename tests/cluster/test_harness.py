@@ -308,12 +308,12 @@ def test_the_image_runs_the_program(control_plane: ControlPlane, operator_image:
     run(control_plane, job("libraries", operator_image, command=imports))
 
 
-@pytest.mark.parametrize("server", ["vault", "minio", "api-server"])
 def test_the_bridge_keeps_its_mac_address(real_node: Node) -> None:
     """3 is Linux's NET_ADDR_SET. Any other address follows the pods, and their ARP entries go stale."""
     assert Path(f"/sys/class/net/{real_node.network.bridge}/addr_assign_type").read_text().strip() == "3"
 
 
+@pytest.mark.parametrize("server", ["vault", "minio", "api-server"])
 def test_a_pod_reaches_servers_on_the_host(
     control_plane: ControlPlane,
     operator_image: str,

@@ -95,6 +95,10 @@ def leave(code):
 
 
 if __name__ == "__main__":
+    # Whatever the test that started it had done to its own signals.
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
     gc.disable()
     found = pkgutil.walk_packages(bao_backup.__path__, "bao_backup.")
     for name in (*LAZY, *(each.name for each in found if not each.name.endswith(NOT_YET))):
