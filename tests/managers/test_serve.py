@@ -131,14 +131,15 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
         refused = ask(site, "trigger", "--wait", "bao")
         assert refused.returncode in {2, 4}
         assert "TokenUnknown" in refused.stderr
-        assert len(refused.stderr.splitlines()) == 2
+        assert len([line for line in refused.stderr.splitlines() if " waits: " not in line]) == 2
         site.stop_the_schedule()
         server.cluster.seal(server.node)
         site.ask()
         site.until("the seal", lambda: (waiting := site.status().waiting) and "sealed" in waiting.message)
         late = ask(site, "trigger", "--wait", "--timeout", "1", "bao")
         assert late.returncode == 7
-        assert "sealed" in late.stderr
+        _, told, error = late.stderr.splitlines()
+        assert (" waits: " in told, "sealed" in told, "sealed" in error) == (True, True, True)
 
 
 def test_trigger_without_a_manager(site: Site) -> None:

@@ -117,6 +117,7 @@ def test_a_request_that_may_not_start_yet(site: Site) -> None:
         "not done after 2 s; OperationLocked: somebody holds the operation lock for Upgrade"
         in answer.complaint
     )
+    assert answer.err.count(" waits: OperationLocked: somebody holds") == 1
     assert site.jobs() == []
 
 

@@ -124,6 +124,8 @@ async def _wait(
             if state is RequestState.LOST:
                 lost, request, run = request, await _request(api, place, trigger_of_request(request)), None
                 printer.requested(request, f"other requests or runs have taken the place of {lost}")
+            if run is None:
+                printer.waiting(request, status.waiting)
         await asyncio.sleep(WAIT_STEP)
     waiting = status.waiting
     why = f"; {waiting.reason}: {waiting.message}" if waiting else ""

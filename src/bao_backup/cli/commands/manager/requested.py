@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import click
 
-from bao_backup.terminal.output import print_json
+from bao_backup.core.documents.status import WaitingSlot
+from bao_backup.core.errors.base import one_line
+from bao_backup.terminal.output import print_json, print_message
 
 
 @dataclass(frozen=True)
@@ -15,6 +17,7 @@ class RequestPrinter:
 
     output: str
     waits: bool
+    _reasons: set[str] = field(default_factory=set)
 
     def requested(self, request: str, then: str) -> None:
         """The manager has the request."""
@@ -22,6 +25,12 @@ class RequestPrinter:
             print_json({"request": request})
         else:
             click.echo(f"{request} is requested; {then}", err=self.waits)
+
+    def waiting(self, request: str, waiting: WaitingSlot | None) -> None:
+        """Why no run starts, once for each reason: the wait can take an hour."""
+        if waiting is not None and waiting.reason not in self._reasons:
+            self._reasons.add(waiting.reason)
+            print_message(one_line(f"{request} waits: {waiting.reason}: {waiting.message}"))
 
     def succeeded(self, request: str, key: str) -> int:
         """Its run has stored this backup. Returns the exit code."""

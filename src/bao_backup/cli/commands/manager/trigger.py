@@ -89,7 +89,7 @@ def trigger_command(
         printer.requested(request, "the manager starts it within a second")
         if not wait:
             return 0
-        result = _wait(database, row.uid, request, timeout)
+        result = _wait(database, row.uid, request, timeout, printer)
     if result.succeeded:
         check_class(request, result.trigger)
         return printer.succeeded(request, result.key)
@@ -106,9 +106,10 @@ def _find(database: Database, cluster: str) -> ClusterRow:
     raise ConfigurationError(f"trigger {cluster}", f"the manager knows {known}", hint="name one of them")
 
 
-def _wait(database: Database, uid: str, request: str, timeout: float) -> Result:
+def _wait(database: Database, uid: str, request: str, timeout: float, printer: RequestPrinter) -> Result:
     """Wait for the run of this request, and return its result."""
     end = time.monotonic() + timeout
+    waiting = None
     while time.monotonic() < end:
         row = TriggerRequests(database).get(uid, request)
         if row is None:
@@ -117,9 +118,11 @@ def _wait(database: Database, uid: str, request: str, timeout: float) -> Result:
             )
         if row.result is not None:
             return row.result
+        cluster = Clusters(database).get(uid)
+        waiting = cluster.status.waiting if cluster else None
+        if not row.run:
+            printer.waiting(request, waiting)
         time.sleep(WAIT_STEP)
-    cluster = Clusters(database).get(uid)
-    waiting = cluster.status.waiting if cluster else None
     why = f"; {waiting.reason}: {waiting.message}" if waiting else ""
     raise DeadlineError(
         f"wait for {request}", f"it was not done after {timeout:g} s{why}", hint="the run continues"
