@@ -49,14 +49,14 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
 
     from bao_backup.adapters.notify.ledger_file import LedgerFile
     from bao_backup.adapters.system import SystemClock
-    from bao_backup.flows.notify.one_run import RunNotifications, ping_of
+    from bao_backup.flows.notify.one_run import RunNotifications
     from bao_backup.managers.folders import default_state
 
     def warn(error: BaoBackupError) -> None:
         print_message(f"warning: {error.message}")
 
     notifiers = {}
-    for receiver, opened in notify.receivers(ping_name=ping_of(name)).read().items():
+    for receiver, opened in notify.receivers(command=name).read().items():
         if isinstance(opened, BaoBackupError):
             warn(opened)
         else:

@@ -11,12 +11,11 @@ from bao_backup.adapters.notify.receivers import Receivers
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.notify.receivers import is_ping
-from bao_backup.flows.notify.dispatcher import Dispatcher, Notifiers
+from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryStore
 from bao_backup.managers.health import HealthBoard
 from bao_backup.managers.logs import LineLog
-from bao_backup.ports.notifier import LedgerStore
+from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings
 
 #: The pause between rounds, in seconds. It grows with the fleet, so that rounds take little CPU time.
 SHORTEST_PAUSE, LONGEST_PAUSE = 0.5, 15.0
@@ -82,8 +81,7 @@ class Notifications:
         # Obstacles to leading are told once they have lasted for two rounds, and until they end.
         lasting = tuple(each for each in fleet.findings if (each.code, each.subject) in self._obstacles)
         self._obstacles = {(each.code, each.subject) for each in (lasting if fleet.leads else fleet.findings)}
-        told = {name: each for name, each in notifiers.items() if not is_ping(name)}
-        self._standby.step(Fleet(at=fleet.at, findings=lasting), told)
+        self._standby.step(Fleet(at=fleet.at, findings=lasting), without_pings(notifiers))
 
     def _read_receivers(self) -> Notifiers:
         notifiers = self._receivers.read()

@@ -113,6 +113,42 @@ def test_a_ping_has_the_paths_of_healthchecks():
     assert [each.target for each in hook.accepted] == [f"/{SECRET}{end}?create=1" for end in endings]
 
 
+UUID = "5f1b2c3d-1111-4222-8333-444455556666"
+
+
+@pytest.mark.parametrize(
+    ("name", "url", "watches"),
+    [
+        ("default", f"https://hc-ping.com/{UUID}", "backup"),
+        ("hc", "HTTPS://HC-PING.COM/abcdefghijklmnopqrst_-/vault?create=1", "backup"),
+        ("ops", f"https://checks.example/hc/ping/{UUID.upper()}/", "backup"),
+        ("ops", f"https://checks.example/ping/{UUID}/fail", "backup"),
+        ("hc_scrub", "https://checks.example/ping/abcdefghijklmnopqrstuv/vault", "scrub"),
+        ("kuma", "https://kuma.example/api/push/a1B2c3?status=up&msg=OK&ping=", "backup"),
+        ("PING", "https://checks.example/a", "backup"),
+        ("ping-2", "https://checks.example/a", "backup"),
+        ("Ping_Drill", "https://checks.example/a", "drill"),
+        ("Healthchecks", "https://checks.example/a", "backup"),
+        ("ops", f"https://hooks.example/{UUID}", ""),
+        ("ops", f"https://hc-ping.com/{UUID}/log", ""),
+        ("ops", f"https://hc-ping.com.example/{UUID}", ""),
+        ("pingdom", "https://hooks.example/ping/me", ""),
+        ("Ping", "https://hooks.slack.com/services/T1/B1/X1", ""),
+        ("Ping", f"https://hooks.example/#whsec_{'A' * 32}", ""),
+    ],
+)
+def test_a_ping_is_known_by_its_url_or_its_name(name, url, watches):
+    """A failure that is posted to a check's bare URL would count as a success. Nothing is sent here."""
+    assert open_notifier(Receiver(name, url)).role.watches == watches
+
+
+def test_a_ping_in_a_shared_file_is_that_of_the_backups(tmp_path):
+    """A scrub that passes must not hide missing backups."""
+    (tmp_path / "file").write_text(f"shared=http://127.0.0.1:1/ping/{UUID}")
+    found = Receivers([f"own=http://127.0.0.1:2/ping/{UUID}"], tmp_path / "file", command="scrub").read()
+    assert {name: each.role.watches for name, each in found.items()} == {"own": "scrub", "shared": "backup"}
+
+
 @pytest.mark.parametrize(
     "url",
     [

@@ -11,6 +11,7 @@ from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.health.finding import Code, found
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.notify.receivers import Role
 from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryStore
 
@@ -26,6 +27,9 @@ class Inbox(list):
     """A notifier that keeps its messages."""
 
     down = False
+
+    def __init__(self, name=""):
+        self.role = Role("ping", "backup") if name == "ping" else Role("webhook")
 
     def send(self, message):
         if self.down:
@@ -43,7 +47,7 @@ class Scene(MemoryStore):
     def __init__(self, *names):
         super().__init__()
         self.seconds, self.saves, self.crash, self.broken = 0.0, 0, None, False
-        self.inboxes = {name: Inbox() for name in names}
+        self.inboxes = {name: Inbox(name) for name in names}
         self.own = []
         self.restart()
 

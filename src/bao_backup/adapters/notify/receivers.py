@@ -6,7 +6,7 @@ import re
 import socket
 import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from uuid import uuid4
@@ -17,7 +17,7 @@ from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.notify.message import Kind, Message
-from bao_backup.core.notify.receivers import Receiver, is_ping, parse_receivers
+from bao_backup.core.notify.receivers import Receiver, Role, is_ping_name, parse_receivers, watched_command
 from bao_backup.ports.notifier import Notifier
 
 #: How long one attempt may take, in seconds.
@@ -31,19 +31,17 @@ _HTTP = re.compile(r"https?://", re.IGNORECASE)
 _CHAT = re.compile(r"https://(hooks\.slack\.com/|discord(app)?\.com/api/|chat\.googleapis\.com/)")
 
 
-def open_notifier(receiver: Receiver, seconds: float = TIMEOUT) -> Notifier:
-    """The notifier for this URL. Sends nothing. Raises ConfigurationError."""
+def open_notifier(receiver: Receiver, seconds: float = TIMEOUT, command: str = "backup") -> Notifier:
+    """The notifier for this URL. Sends nothing. `command`: see `Receivers`. Raises ConfigurationError."""
     if not (_URL.fullmatch(receiver.url) and receiver.url.isprintable()):
         why, hint = "expected one URL without spaces", "write NAME=URL; name a file with --notify-file"
         raise ConfigurationError(f"read the receiver {receiver.name}", why, hint=hint)
-    notifier: Notifier
-    if is_ping(receiver.name):
-        notifier = Ping(receiver, seconds)
-    elif _HTTP.match(receiver.url) and not _CHAT.match(receiver.url):
-        notifier = Webhook(receiver, seconds)
-    else:
-        notifier = AppriseService(receiver)
-    return _Limited(receiver.name, notifier, seconds)
+    name, chat = receiver.name, _CHAT.match(receiver.url)
+    if (watches := watched_command(receiver, command)) and (is_ping_name(name) or not chat):
+        return _Limited(name, Role("ping", watches), Ping(receiver, seconds).send, seconds)
+    if _HTTP.match(receiver.url) and not chat:
+        return _Limited(name, Role("webhook"), Webhook(receiver, seconds).send, seconds)
+    return _Limited(name, Role("service"), AppriseService(receiver).send, seconds)
 
 
 def send_test(notifier: Notifier) -> None:
@@ -59,12 +57,19 @@ class Receivers:
         lines: `NAME=URL` or `URL` each.
         path: a file with such lines, or a folder with a file NAME for each URL.
         optional: whether `path` may be missing.
+        command: what a ping among `lines` waits for, unless its name says.
     """
 
     def __init__(
-        self, lines: Sequence[str] = (), path: Path | None = None, *, optional: bool = False
+        self,
+        lines: Sequence[str] = (),
+        path: Path | None = None,
+        *,
+        optional: bool = False,
+        command: str = "backup",
     ) -> None:
         self._lines, self._path, self._optional = tuple(lines), path, optional
+        self._commands = dict.fromkeys(parse_receivers(lines), command)
         self._of_path: list[str] = []
         self._opened: dict[Receiver, Notifier | BaoBackupError] = {}
 
@@ -76,12 +81,18 @@ class Receivers:
         except ConfigurationError as error:
             problems[FILE] = error
         receivers = dict.fromkeys(parse_receivers((*self._lines, *self._of_path)))
-        self._opened = {each: self._opened.get(each) or _open_or_error(each) for each in receivers}
+        self._opened = {each: self._opened.get(each) or self._open(each) for each in receivers}
         for name, count in Counter(each.name for each in receivers).items():
             if count > 1:
                 why = f"{count} receivers have this name"
                 problems[name] = ConfigurationError(f"read the receiver {name}", why, hint="rename one")
         return {each.name: opened for each, opened in self._opened.items()} | problems
+
+    def _open(self, receiver: Receiver) -> Notifier | BaoBackupError:
+        try:
+            return open_notifier(receiver, command=self._commands.get(receiver, "backup"))
+        except ConfigurationError as error:
+            return error
 
     def _read_path(self) -> list[str]:
         path = self._path
@@ -107,18 +118,11 @@ def _text_of(file: Path) -> str:
     return decode_text(file.read_bytes(), "replace")
 
 
-def _open_or_error(receiver: Receiver) -> Notifier | BaoBackupError:
-    try:
-        return open_notifier(receiver)
-    except ConfigurationError as error:
-        return error
-
-
 class _Limited:
     """Gives up an attempt after its time. A socket's timeout does not: it begins again with each byte."""
 
-    def __init__(self, name: str, notifier: Notifier, seconds: float) -> None:
-        self._doing, self._notifier, self._seconds = f"notify {name}", notifier, seconds
+    def __init__(self, name: str, role: Role, send: Callable[[Message], None], seconds: float) -> None:
+        self.role, self._doing, self._send, self._seconds = role, f"notify {name}", send, seconds
         self._attempts = threading.Semaphore(_MOST_HANGING)
 
     def send(self, message: Message) -> None:
@@ -126,7 +130,7 @@ class _Limited:
 
         def attempt() -> None:
             try:
-                self._notifier.send(message)
+                self._send(message)
                 outcome.append(None)
             except NotificationError as error:
                 outcome.append(error)

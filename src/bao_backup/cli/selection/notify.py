@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
+from click.core import ParameterSource
 
 from bao_backup.core.errors.base import BaoBackupError
 
@@ -21,16 +22,21 @@ class NotifyOptions(NamedTuple):
     urls: tuple[str, ...] = ()
     file: Path | None = None
     ping: str | None = None
+    #: Whether `urls` are from the command line.
+    typed: bool = False
 
-    def receivers(self, secrets: str | None = None, ping_name: str = "ping") -> Receivers:
+    def receivers(self, secrets: str | None = None, command: str = "backup") -> Receivers:
         """The receivers. Without --notify-file, those of the Secret in the folder `secrets` count, too."""
         from bao_backup.adapters.notify.receivers import Receivers
-        from bao_backup.core.notify.receivers import SECRET
+        from bao_backup.core.notify.receivers import PING, SECRET
 
+        ping_name = PING if command == "backup" else f"{PING}-{command}"
         lines = (*self.urls, *([f"{ping_name}={self.ping}"] if self.ping else []))
+        # The variable and the file are shared by all commands, so a ping in them is that of the backups.
+        command = command if self.typed else "backup"
         if self.file is None and secrets is not None:
-            return Receivers(lines, Path(secrets, SECRET), optional=True)
-        return Receivers(lines, self.file)
+            return Receivers(lines, Path(secrets, SECRET), optional=True, command=command)
+        return Receivers(lines, self.file, command=command)
 
     def for_manager(self, secrets: str | None = None) -> Receivers:
         """As `receivers`, but raises ConfigurationError for a wrong URL in an option.
@@ -64,6 +70,7 @@ def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
     def with_receivers(
         *arguments: Any, notify: tuple[str, ...], notify_file: Path | None, ping: str | None, **others: Any
     ) -> Any:
-        return command(*arguments, notify=NotifyOptions(notify, notify_file, ping), **others)
+        typed = click.get_current_context().get_parameter_source("notify") is ParameterSource.COMMANDLINE
+        return command(*arguments, notify=NotifyOptions(notify, notify_file, ping, typed), **others)
 
     return with_receivers

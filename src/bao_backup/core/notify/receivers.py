@@ -5,6 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from bao_backup.core.notify.runs import FAILURES
 
 #: The name of receivers that were given none. The second is "default-2".
 DEFAULT = "default"
@@ -14,6 +17,15 @@ PING = "ping"
 SECRET = "bao-backup-notify"  # noqa: S105 - its name
 
 _NAMED = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})\s*=\s*(.*)")
+#: The hosted service, or a check's UUID or ping key and slug on any server. `/log` changes no check's state.
+_HEALTHCHECKS = re.compile(
+    r"https?://([^/@]*@)?((www\.)?(hc-ping\.com|hchk\.io)\.?(:\d+)?/"
+    r"|[^?#]+/ping/([0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}|[\w-]{22}/[\w-]+)(?=[/?#]|$))"
+    r"(?!([^?#]*/)?log/*([?#]|$))",
+    re.IGNORECASE,
+)
+#: A push monitor of Uptime Kuma.
+KUMA = re.compile(r"https?://[^?#]+/api/push/[\w-]+/*([?#]|$)", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -22,6 +34,18 @@ class Receiver:
 
     name: str
     url: str = field(repr=False)
+
+
+class Role(NamedTuple):
+    """What a receiver is."""
+
+    #: "webhook", "ping", or the service's name.
+    kind: str
+    #: For a dead man's ping, the command that it waits for. A ping gets no messages.
+    watches: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.kind} of {self.watches}" if self.watches else self.kind
 
 
 def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
@@ -36,18 +60,36 @@ def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
     return tuple(receivers)
 
 
-def is_ping(name: str) -> bool:
-    """Whether the receiver of this name is a dead man's ping, and gets no messages."""
+def watched_command(receiver: Receiver, command: str = "backup") -> str:
+    """The command whose dead man's ping this receiver is. Empty if it takes messages.
+
+    The URL's form tells, or else the name. `command` is for a ping whose name has none.
+    """
+    words = re.split(r"[-_.]", receiver.name.lower())
+    # A signed webhook, or a service, may have such a name by chance.
+    plain = receiver.url.lower().startswith(("http://", "https://")) and "#" not in receiver.url
+    named = words[0] in {PING, "healthchecks"} and plain
+    if not (named or is_ping_name(receiver.name) or is_ping_url(receiver.url)):
+        return ""
+    return next((word for word in words if word in FAILURES), command)
+
+
+def is_ping_name(name: str) -> bool:
+    """Whether only a ping may have this name."""
     return name.partition("-")[0] == PING
 
 
+def is_ping_url(url: str) -> bool:
+    """Whether any request to the URL counts as a sign of life, so that a failure must not be posted to it."""
+    return bool(_HEALTHCHECKS.match(url) or KUMA.match(url))
+
+
 def unknown_receivers(chosen: Iterable[str], names: Collection[str]) -> list[str]:
-    """The names that a document chose, and that cannot be told."""
-    return [name for name in chosen if name not in names or is_ping(name)]
+    """The names that a document chose, and that are not among those that take messages."""
+    return [name for name in chosen if name not in names]
 
 
 def receivers_for(chosen: Collection[str], names: Collection[str]) -> list[str]:
     """Who is told: the chosen ones, else the default ones, else all. A wrong choice silences nothing."""
-    told = [name for name in names if not is_ping(name)]
-    default = [name for name in told if name.partition("-")[0] == DEFAULT]
-    return [name for name in told if name in chosen] or default or told
+    default = [name for name in names if name.partition("-")[0] == DEFAULT]
+    return [name for name in names if name in chosen] or default or list(names)

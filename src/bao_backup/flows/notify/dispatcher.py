@@ -13,10 +13,10 @@ from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
 from bao_backup.core.notify.message import Kind, Message
 from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
-from bao_backup.core.notify.receivers import PING, is_ping, unknown_receivers
+from bao_backup.core.notify.receivers import unknown_receivers
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
-from bao_backup.ports.notifier import LedgerStore, Notifier
+from bao_backup.ports.notifier import LedgerStore, Notifier, Notifiers, without_pings
 
 #: Seconds between pings, and between attempts at a store that failed.
 PING_EVERY, RETRY_STORE = 60.0, 30.0
@@ -26,9 +26,6 @@ _FORGOTTEN_BY_RESTART = (Code.WRITES_REFUSED, Code.RECEIVER_FAILING)
 #: One lost request is no finding.
 _FAILURES_FOR_FINDING = 2
 _MOST_UNKNOWN = 20
-
-#: Name -> the receiver, or why it cannot be used.
-Notifiers = Mapping[str, Notifier | BaoBackupError]
 
 
 @dataclass
@@ -76,21 +73,21 @@ class Dispatcher:
         idle = {name: channel for name, channel in self._channels.items() if not channel.busy}
         for name, channel in idle.items():
             self._record(name, channel)
-        current = _findings_of(fleet)
-        if not all(map(is_ping, notifiers)):
-            self._observe(fleet, current, notifiers)
+        current, told = _findings_of(fleet), without_pings(notifiers)
+        if told:
+            self._observe(fleet, current, told)
         for name, channel in idle.items():
             if self._clock.monotonic() < channel.not_before:
                 continue
-            if name == PING and alive:
+            if channel.notifier.role.watches == "backup" and alive:
                 self._ping(channel, fleet, current)
-            elif not is_ping(name):
-                notices = owed(self._ledger.entries, name, current, notifiers.keys(), fleet.at)
+            elif name in told:
+                notices = owed(self._ledger.entries, name, current, told.keys(), fleet.at)
                 if is_due(channel.history, notices, self._clock.monotonic()):
                     self._start(
                         channel, message_of(self._ledger.entries, name, notices, self._source, fleet.at)
                     )
-        return [*self._failing(fleet, notifiers), *_unknown(fleet, notifiers)]
+        return [*self._failing(fleet, notifiers), *_unknown(fleet, told)]
 
     def wait(self, seconds: float) -> None:
         """Wait for each message that is under way, at most so long."""

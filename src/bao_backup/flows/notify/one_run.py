@@ -10,12 +10,11 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.finding import Code
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
 from bao_backup.core.notify.message import Kind, Message
-from bao_backup.core.notify.receivers import PING, is_ping
 from bao_backup.core.notify.runs import FAILURES, run_findings
 from bao_backup.core.run.outcome import Result
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
-from bao_backup.ports.notifier import LedgerStore, Notifier
+from bao_backup.ports.notifier import LedgerStore, Notifier, without_pings
 
 _ATTEMPTS = 2
 
@@ -33,7 +32,6 @@ class RunNotifications:
     ) -> None:
         self._command, self._notifiers, self._source = command, notifiers, source
         self._clock, self._warn = clock, warn
-        self._ping = ping_of(command)
         self._start = threading.Thread(target=self._send_ping, args=(Kind.START,), daemon=True)
 
     def begin(self) -> None:
@@ -42,7 +40,7 @@ class RunNotifications:
 
     def end(self, result: Result, cluster: str, chosen: tuple[str, ...], store: LedgerStore) -> None:
         """Tell each failure, the end of earlier findings, and what an earlier run could not deliver."""
-        now, names = self._clock.now(), [name for name in self._notifiers if not is_ping(name)]
+        now, names = self._clock.now(), list(without_pings(self._notifiers))
         current = {
             Key(cluster, each.code, each.subject): Open(each, chosen)
             for each in run_findings(self._command, result)
@@ -82,11 +80,12 @@ class RunNotifications:
             ledger.sync()
 
     def _send_ping(self, kind: Kind, findings: Iterable[tuple[Key, Open]] = ()) -> None:
-        if self._ping in self._notifiers:
+        # Each command has its own ping: a scrub that passes must not hide missing backups.
+        for name in (name for name, each in self._notifiers.items() if each.role.watches == self._command):
             notices = tuple(notice_of(key.cluster, each.finding) for key, each in findings)
             now = self._clock.now()
             message = Message(id=uuid4().hex, kind=kind, time=now, source=self._source, notices=notices)
-            self._send(self._ping, message, 1 if kind is Kind.START else _ATTEMPTS)
+            self._send(name, message, 1 if kind is Kind.START else _ATTEMPTS)
 
     def _send(self, name: str, message: Message, attempts: int = _ATTEMPTS) -> bool:
         for left in reversed(range(attempts)):
@@ -98,8 +97,3 @@ class RunNotifications:
             else:
                 return True
         return False
-
-
-def ping_of(command: str) -> str:
-    """The name of a command's ping. Each has its own: a scrub that passes must not hide missing backups."""
-    return PING if command == "backup" else f"{PING}-{command}"
