@@ -53,7 +53,7 @@ def test_which_variable(variables, address, from_shell, chosen, monkeypatch, tmp
     for name in variables.split():
         monkeypatch.setenv(name, "bao" if name == "NO_PROXY" else "proxy:3128")
     proxy = proxy_for(parse_address(address), replace(settings_for(folder=tmp_path), from_shell=from_shell))
-    assert (proxy and proxy.variable) == chosen
+    assert (proxy and proxy.source) == chosen
 
 
 @pytest.mark.parametrize(

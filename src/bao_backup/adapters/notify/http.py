@@ -7,16 +7,13 @@ import ssl
 import time
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
-from http.client import HTTPException
-from urllib.error import URLError
 from urllib.parse import SplitResult, quote, unquote, urlsplit
-from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler, Request, getproxies
 
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.notify.message import Kind, Message
 from bao_backup.core.notify.receivers import Receiver
 from bao_backup.core.plain_http import is_exposed
-from bao_backup.core.server.no_proxy import is_excluded
+from bao_backup.net.client import Client, NoAnswerError
 
 _KEY_PREFIX = "whsec_"
 _SHORTEST_KEY = 16
@@ -68,33 +65,35 @@ class _Endpoint:
         self.parts = _split(receiver)
 
     def post(self, ending: str, headers: Mapping[str, str], body: bytes) -> None:
-        parts = self.parts
+        self.ask("POST", self.parts, ending, headers, body)
+
+    def ask(
+        self,
+        method: str,
+        parts: SplitResult,
+        ending: str,
+        headers: Mapping[str, str],
+        body: bytes | None,
+        limit: int = 0,
+    ) -> bytes:
+        """Return the answer's body, which is not read if `limit` is 0. Raises NotificationError."""
         login, _, host = parts.netloc.rpartition("@")
         path = parts.path.rstrip("/") + ending if ending else parts.path
         url = quote(parts._replace(netloc=host, path=path, fragment="").geturl(), safe="%/:?=&~+!$,;'@()*[]")
-        request = Request(url, body, {"User-Agent": "bao-backup", **headers})  # noqa: S310 - http or https
         if login:
-            request.add_header("Authorization", f"Basic {b64encode(unquote(login).encode()).decode()}")
+            headers = {**headers, "Authorization": f"Basic {b64encode(unquote(login).encode()).decode()}"}
         try:
-            with self._opener().open(request, timeout=self._seconds) as answer:
-                if 200 <= answer.status < 300:
-                    return
-                why = f"it answered {answer.status}"
-        except (OSError, HTTPException, ValueError) as error:
-            why = _why(error.reason if isinstance(error, URLError) else error)
-        # Outside the handler: the library's error may repeat the URL.
+            answer = Client().request(method, url, headers, body, timeout=self._seconds, limit=limit)
+        except NoAnswerError as error:
+            untrusted = isinstance(error.cause, ssl.SSLCertVerificationError)
+            why = f"{error} (SSL_CERT_FILE names other CAs)" if untrusted else str(error)
+        except ConfigurationError as error:
+            why = f"cannot {error}"
+        else:
+            if 200 <= answer.status < 300:
+                return answer.body
+            why = f"it answered {answer.status}"
         raise NotificationError(f"notify {self._name}", why)
-
-    def _opener(self) -> OpenerDirector:
-        """An opener without redirects."""
-        parts, proxies, opener = self.parts, getproxies(), OpenerDirector()
-        port = parts.port or (443 if parts.scheme == "https" else 80)
-        proxy = proxies.get(parts.scheme) or proxies.get("all")
-        if proxy and not is_excluded(parts.hostname or "", port, proxies.get("no", "")):
-            opener.add_handler(ProxyHandler({parts.scheme: proxy}))
-        opener.add_handler(HTTPHandler())
-        opener.add_handler(HTTPSHandler())
-        return opener
 
 
 def _split(receiver: Receiver) -> SplitResult:
@@ -111,15 +110,3 @@ def _split(receiver: Receiver) -> SplitResult:
             doing, "its password would cross the network in plain HTTP", hint="use https"
         )
     return parts
-
-
-def _why(error: object) -> str:
-    if isinstance(error, TimeoutError):
-        return "no answer in time"
-    if isinstance(error, ssl.SSLCertVerificationError):
-        return "its certificate does not verify (SSL_CERT_FILE names other CAs)"
-    if isinstance(error, ssl.SSLError):
-        return "the TLS handshake failed"
-    if isinstance(error, OSError) and error.strerror:
-        return error.strerror.lower()
-    return "no valid answer came"

@@ -12,13 +12,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from bao_backup.adapters.openbao.proxy import Proxy, ProxyError, proxy_for
+from bao_backup.adapters.openbao.proxy import connect_through, proxy_for
 from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint
-from bao_backup.timed_response import TimedResponse
+from bao_backup.net.client import AnswerTooLargeError
+from bao_backup.net.proxy import SERVER_VARIABLES, Proxy, ProxyError
+from bao_backup.net.timed_response import TimedResponse
+from bao_backup.net.tls import with_our_rules
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.
 _CERTIFICATE_FAULTS = {
@@ -124,6 +127,13 @@ class ServerConnection(http.client.HTTPConnection):
             raise
         self.on_handshake(self.sock)
 
+    def detach(self) -> tuple[socket.socket, Proxy | None]:
+        """Hand the connection to a `Client`, as its `connect`. Its URLs need the prefix of the address."""
+        if self.sock is None:
+            self.connect()
+        stream, self.sock = self.sock, None
+        return stream, self._forwarder
+
     def shut_down(self) -> None:
         """End the connection from any thread. A blocked read or write ends at once."""
         self.ended = True
@@ -144,13 +154,13 @@ class ServerConnection(http.client.HTTPConnection):
 
     def _reach_through(self, proxy: Proxy) -> socket.socket:
         try:
-            reached = proxy.connect(self.place.endpoint, self.settings.connect_seconds)
+            reached = connect_through(proxy, self.place.endpoint, self.settings.connect_seconds)
         except ProxyError:
-            if proxy.optional:
+            if proxy.source not in SERVER_VARIABLES:  # the general ones are often set for the store only
                 with suppress(OSError, UnicodeError):  # the proxy's error is the one to report
                     return self._reach_directly()
             raise
-        self._forwarder = proxy if proxy.forwards(self.place.endpoint) else None
+        self._forwarder = None if proxy.socks or self.place.endpoint.tls else proxy
         return reached
 
     def _untrusted(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
@@ -202,9 +212,7 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
 
     Raises ConfigurationError if a file cannot be read or is invalid.
     """
-    context = trust(settings.connection.ca_file)
-    if settings.skip_verify:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context = trust(settings.connection.ca_file, unverified=settings.skip_verify)
     certificate, key = settings.client_certificate
     if not certificate:
         return context
@@ -222,7 +230,7 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
     return context
 
 
-def trust(ca_file: str) -> ssl.SSLContext:
+def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
     """The TLS context that trusts the given CA alone, or those in a folder, or the system's CAs.
 
     Raises ConfigurationError when the file cannot be read or holds no certificate.
@@ -239,12 +247,7 @@ def trust(ca_file: str) -> ssl.SSLContext:
         raise ConfigurationError(f"read the CA file {ca_file}", "it holds no PEM certificate") from error
     except OSError as error:
         raise ConfigurationError(f"read the CA file {ca_file}", explain(error, 0)) from error
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    # The same rules with every version of Python (3.13 changed both defaults): an intermediate CA may be
-    # trusted, and a private CA may lack extensions that RFC 5280 requires.
-    context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
-    context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
-    return context
+    return with_our_rules(context, unverified=unverified)
 
 
 def _trust_files(files: list[Path]) -> ssl.SSLContext:
@@ -255,7 +258,7 @@ def _trust_files(files: list[Path]) -> ssl.SSLContext:
 def explain(error: OSError | http.client.HTTPException, seconds: float) -> str:  # noqa: PLR0911 - a table
     """Describe why a call got no response. `seconds` is its timeout."""
     match error:
-        case ProxyError():
+        case ProxyError() | AnswerTooLargeError():
             return str(error)
         case TimeoutError():
             return f"no answer within {seconds:g} s"

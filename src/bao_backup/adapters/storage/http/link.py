@@ -10,7 +10,7 @@ from http.client import HTTPConnection, HTTPResponse, HTTPSConnection
 from typing import NamedTuple, Self
 from urllib.parse import SplitResult, unquote, urlsplit
 
-from bao_backup.timed_response import TimedResponse
+from bao_backup.net.timed_response import TimedResponse
 
 
 class Route(NamedTuple):

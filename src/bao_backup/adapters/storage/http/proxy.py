@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from urllib.parse import urlsplit
-from urllib.request import getproxies
 
-from bao_backup.core.server.no_proxy import is_excluded
+from bao_backup.net import proxy as rules
 
 #: What to do when no answer comes through a proxy.
 PROXY_HINT = "check the proxy, or add the store to NO_PROXY to connect directly"
-_PORTS = {"http": 80, "https": 443}
 
 
 def proxy_for(url: str, configured: str = "") -> str:
@@ -19,14 +17,8 @@ def proxy_for(url: str, configured: str = "") -> str:
         url: the URL of the request.
         configured: the proxy in the target. Empty: use HTTPS_PROXY, HTTP_PROXY or ALL_PROXY.
     """
-    given = getproxies()
-    parts = urlsplit(url)
-    proxy = configured or given.get(parts.scheme) or given.get("all") or ""
-    if not proxy or is_excluded(
-        parts.hostname or "", parts.port or _PORTS[parts.scheme], given.get("no", "")
-    ):
-        return ""
-    return proxy if "://" in proxy else f"http://{proxy}"
+    proxy = rules.proxy_for(url, configured)
+    return proxy.url if proxy else ""
 
 
 def is_plain(proxy: str) -> bool:
