@@ -21,8 +21,10 @@ from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.receivers import Receiver
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
-MARKUP = ("@everyone", "<!channel>", "<b>", "[click]", "*bold*", "`code`", "_slanted_", "\nBcc:")
-HOSTILE = " ".join(MARKUP) + " thief@example.com"
+MENTIONS = ("@everyone", "<!channel>", "<@U1>", "\nBcc:")
+MARKUP = ("<b>", "[click]", "*bold*", "`code`", "_slanted_")
+HOSTILE = " ".join(MARKUP + MENTIONS) + " thief@example.com"
+ADVICE = 'write "0 2 * * *" or @daily, as backup_user@example.com'
 NOTICE = Notice(
     state=State.FIRING,
     cluster=HOSTILE,
@@ -30,6 +32,7 @@ NOTICE = Notice(
     severity=Severity.CRITICAL,
     since=NOW,
     message=HOSTILE,
+    remedy=ADVICE,
 )
 MESSAGE = Message(id="msg_1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=(NOTICE,), open=1)
 
@@ -60,12 +63,16 @@ def kind(request):
 def test_a_message_arrives_once_and_stays_text(kind):
     """Neither a cluster's name nor a server's error becomes a mention, markup or a header."""
     server, notifier, text_of = kind
-    notifier().send(MESSAGE)
+    opened = notifier()
+    opened.send(MESSAGE)
     (received,) = server.accepted
     text = text_of(received)
     assert "CRITICAL BackupFailing" in text
     assert "everyone" in text
-    assert [each for each in MARKUP if each in text] == []
+    assert ADVICE in text
+    assert [each for each in MENTIONS if each in text] == []
+    # Only the webhook's text is Markdown.
+    assert tuple(each for each in MARKUP if each in text) == (() if opened.role.kind == "webhook" else MARKUP)
     assert "bcc" not in {name.lower() for name in getattr(received, "headers", received)}
 
 

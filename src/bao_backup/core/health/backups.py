@@ -77,7 +77,7 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
             yield found(Code.KEYS_NOT_PROVEN, since, message)
         # A backup that succeeded later has proven the configuration, and no check would say so.
         elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
-            yield found(Code.CHECK_FAILED, since, f"{condition.reason}: {message}")
+            yield found(Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason)
         # The condition stays when the retention is removed, or moves to `prune`.
         elif condition.type == "RetentionEnforced" and (backup is None or backup.run_policy is not None):
             missing = condition.reason == "BackupsMissing"
@@ -94,7 +94,8 @@ def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:
             since or status.last_failure_time or begun,
             f"{count_in_words(failures, 'backup')} failed; {why}",
             critical=failures >= CRITICAL_FAILURES,
+            reason=status.last_failure_reason,
         )
     elif waiting is not None and waiting.reason not in _ROUTINE | _OF_THE_DOCUMENT:
         message = f"a backup is due and cannot start; {waiting.reason}: {waiting.message}"
-        yield found(Code.BACKUP_FAILING, since or waiting.slot, message)
+        yield found(Code.BACKUP_FAILING, since or waiting.slot, message, reason=waiting.reason)

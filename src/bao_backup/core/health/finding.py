@@ -8,6 +8,8 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.health.remedies import DAMAGE, remedy_of, remedy_of_damage
 from bao_backup.core.values import Moment, Value
 
 _LONGEST_MESSAGE = 1000
@@ -44,6 +46,7 @@ class Code(StrEnum):
     RETENTION_FAILED = "RetentionFailed"
     SCRUB_FAILED = "ScrubFailed"
     SCRUB_OVERDUE = "ScrubOverdue"
+    VERIFY_FAILED = "VerifyFailed"
     DRILL_FAILED = "DrillFailed"
     DRILL_OVERDUE = "DrillOverdue"
     COPY_FAILED = "CopyFailed"
@@ -65,7 +68,6 @@ class CodeFacts(NamedTuple):
 
 _WARNING, _CRITICAL = (Severity.WARNING,), (Severity.CRITICAL,)
 _EITHER = _WARNING + _CRITICAL
-_SEE_REASON = "look the reason up in docs/reference/errors.md"
 
 CODES = {
     Code.MANAGER_DOWN: CodeFacts(_CRITICAL, "start the manager, and read its last log to see why it ended"),
@@ -77,7 +79,7 @@ CODES = {
     Code.LOGIN_MISSING: CodeFacts(_CRITICAL, "set spec.backup.auth, jwtAuthRole or tokenSecretRef"),
     Code.BACKUP_OVERDUE: CodeFacts(_CRITICAL, "resolve the other findings, then run bao-backup trigger"),
     Code.BACKUP_ARCHIVED: CodeFacts(_CRITICAL, "let the bucket's rule archive later, then take a backup"),
-    Code.BACKUP_FAILING: CodeFacts(_EITHER, f"{_SEE_REASON}, or run bao-backup check"),
+    Code.BACKUP_FAILING: CodeFacts(_EITHER, "run bao-backup check, and follow its advice"),
     Code.CREDENTIAL_EXPIRING: CodeFacts(_EITHER, "replace the credential, then run bao-backup trigger"),
     Code.BACKUPS_MISSING: CodeFacts(_WARNING, "check the bucket's lifecycle rules, and who may delete"),
     Code.INVENTORY_DROPPED: CodeFacts(_WARNING, "see the loss with bao-backup diff; restore, or accept it"),
@@ -85,18 +87,21 @@ CODES = {
     Code.KEYS_NOT_PROVEN: CodeFacts(_WARNING, "run bao-backup prove on the newest backup"),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
     Code.RETENTION_FAILED: CodeFacts(_WARNING, "allow the runs to delete, or set spec.backup.prune"),
-    Code.SCRUB_FAILED: CodeFacts(_EITHER, f"{_SEE_REASON}; bao-backup list shows damaged backups"),
+    Code.SCRUB_FAILED: CodeFacts(_EITHER, "run bao-backup scrub --verbose"),
     Code.SCRUB_OVERDUE: CodeFacts(_WARNING, "check spec.backup.scrub, and the cluster's events"),
-    Code.DRILL_FAILED: CodeFacts(_EITHER, f"{_SEE_REASON}, or run bao-backup drill --verbose"),
+    Code.VERIFY_FAILED: CodeFacts(_EITHER, "run bao-backup verify --verbose"),
+    Code.DRILL_FAILED: CodeFacts(_EITHER, "run bao-backup drill --verbose"),
     Code.DRILL_OVERDUE: CodeFacts(_WARNING, "check spec.backup.restoreTest, and the cluster's events"),
-    Code.COPY_FAILED: CodeFacts(_WARNING, f"{_SEE_REASON}, and check spec.backup.copy.target"),
+    Code.COPY_FAILED: CodeFacts(_WARNING, "check spec.backup.copy.target"),
     Code.COPY_OVERDUE: CodeFacts(_WARNING, "check spec.backup.copy, and the cluster's events"),
-    Code.PRUNE_FAILED: CodeFacts(_WARNING, f"{_SEE_REASON}, and check the credentials of spec.backup.prune"),
+    Code.PRUNE_FAILED: CodeFacts(_WARNING, "check the credentials of spec.backup.prune"),
     Code.PRUNE_OVERDUE: CodeFacts(_WARNING, "check spec.backup.prune, and the cluster's events"),
     Code.PROBABLE_MISTAKE: CodeFacts(_WARNING, "correct or remove the named fields"),
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "name a receiver that the manager has, or add it there"),
 }
+#: The findings of work that reads stored backups.
+_OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}
 
 
@@ -114,6 +119,8 @@ class Finding(Value, frozen=True, kw_only=True):
     remedy: str
     #: Tells findings of one code apart: the credential, the receiver. Usually empty.
     subject: str = ""
+    #: Why the work failed or cannot start, as in docs/reference/errors.md. Empty for other findings.
+    reason: str = ""
 
     @property
     def critical(self) -> bool:
@@ -122,18 +129,48 @@ class Finding(Value, frozen=True, kw_only=True):
 
 
 def found(
-    code: Code, since: datetime, message: str, *, critical: bool = False, remedy: str = "", subject: str = ""
+    code: Code,
+    since: datetime,
+    message: str,
+    *,
+    critical: bool = False,
+    remedy: str = "",
+    subject: str = "",
+    reason: str = "",
 ) -> Finding:
-    """A finding with the code's usual severity and remedy. Its texts become one printable line each."""
+    """A finding with the code's usual severity, and the remedy of its reason or else of its code.
+
+    Its texts become one printable line each.
+    """
     facts = CODES[code]
+    lost = reason == ObjectNotFoundError.reason and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED}
+    usual = remedy_of_damage(message) if is_damage(code, reason) else remedy_of(reason)
+    if lost:
+        usual += "; copy a lost one back from a secondary target, or else remove it: bao-backup discard KEY"
     return Finding(
         code=code,
         severity=Severity.CRITICAL if critical else facts.severities[0],
         since=since.astimezone(UTC).replace(microsecond=0),
         message=one_line(message[:_LONGEST_MESSAGE]),
-        remedy=one_line(remedy) or facts.remedy,
+        remedy=one_line(remedy) or usual or facts.remedy,
         subject=one_line(subject),
+        reason=one_line(reason),
     )
+
+
+def failure(
+    code: Code, since: datetime, work: str, reason: str, message: str, *, urgent: bool = False
+) -> Finding:
+    """The finding that work failed. Damage and `urgent` work are critical, where the code can be."""
+    damaged = is_damage(code, reason)
+    critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
+    what = "a stored backup is damaged" if damaged else f"the last {work} failed"
+    return found(code, since, f"{what}; {reason}: {message}", critical=critical, reason=reason)
+
+
+def is_damage(code: str, reason: str) -> bool:
+    """Whether such a finding is about a stored backup that is bad."""
+    return code in _OF_READING and reason in DAMAGE
 
 
 def worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:

@@ -26,6 +26,6 @@ def decode_findings(text: str) -> list[Finding]:
         with suppress(msgspec.MsgspecError, RecursionError):
             each = msgspec.json.decode(line, type=Finding)
             if is_bounded(each.since):
-                more = {"remedy": each.remedy, "subject": each.subject}
+                more = {"remedy": each.remedy, "subject": each.subject, "reason": each.reason}
                 findings.append(found(each.code, each.since, each.message, critical=each.critical, **more))
     return findings

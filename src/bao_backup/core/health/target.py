@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.selection import describe_newer, good_backups
 from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.health.remedies import remedy_of_damage
 from bao_backup.core.text import duration_in_words, time_in_words
 
 #: How far the clock of a run may be ahead of the watchdog's.
@@ -44,7 +45,8 @@ def target_findings(
         *refused,
         *(f"{each.key} is damaged or lost" for each in newer if each.damaged or each.lost),
     ):
-        findings.append(found(Code.SCRUB_FAILED, newer[0].taken if newer else now, faults[0], remedy=_LOOK))
+        remedy = _LOOK if refused else remedy_of_damage(faults[0])
+        findings.append(found(Code.SCRUB_FAILED, newer[0].taken if newer else now, faults[0], remedy=remedy))
     if newest is not None and newest.archived:
         why = f"the newest backup {newest.key} is in an archive tier: a restore has to wait for hours"
         findings.append(found(Code.BACKUP_ARCHIVED, newest.taken, why))

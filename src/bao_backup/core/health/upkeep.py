@@ -8,18 +8,11 @@ from typing import NamedTuple
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec, Objectives
 from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
-from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError, StoredDiffersError
 from bao_backup.core.health.deadlines import Deadline, upkeep_deadline
-from bao_backup.core.health.finding import CODES, Code, Finding, Severity, found
+from bao_backup.core.health.finding import Code, Finding, failure, found
 from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import time_in_words
-
-#: The reasons that are evidence against a stored backup.
-_DAMAGE = frozenset(
-    each.reason for each in (ArchiveError, ArchiveTruncatedError, StoredDiffersError, DrillFailedError)
-)
 
 
 class UpkeepFindings(NamedTuple):
@@ -40,9 +33,8 @@ def upkeep_findings(backup: BackupSpec, status: BackupStatus, begun: datetime) -
         condition = status.condition(kind.condition)
         if spec is not None and condition and condition.status == "False" and condition.reason != "Overdue":
             code = Code(f"{kind.event}Failed")
-            damaged = condition.reason in _DAMAGE and Severity.CRITICAL in CODES[code].severities
-            message = f"the last {kind.task} failed; {condition.reason}: {condition.message}"
-            findings.failed.append(found(code, condition.last_transition_time, message, critical=damaged))
+            since = condition.last_transition_time
+            findings.failed.append(failure(code, since, kind.task, condition.reason, condition.message))
         if age := ages.get(kind.task):
             start = known.last_success_time or (known.schedule.since if known.schedule else begun)
             deadline = Deadline(start, start + parse_duration(age))

@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 
 import msgspec
 
-from bao_backup.core.errors.base import one_line
 from bao_backup.core.health.finding import Severity
+from bao_backup.core.notify.markup import as_markdown, as_text
+from bao_backup.core.notify.summary import Summary
+from bao_backup.core.notify.wording import lead_sentence
 from bao_backup.core.text import count_in_words, time_in_words
 from bao_backup.core.values import Moment, Value
 
-#: A message with more findings is a summary, which counts all and lists only so many.
+#: A message with more findings counts all, and lists only so many.
 MOST_IN_JSON, MOST_IN_TEXT = 100, 5
-#: Chat services cut or refuse a message of more than about 2,000 characters.
-_LONGEST_LINE = 300
-#: Characters that begin a mention, a link or markup in some service, and look-alikes that do not.
-_HARMLESS = str.maketrans("@<>[]`*~|\\", "\uff20\u2039\u203a()'\u2217\u223c\u00a6\u2216")
-_EMPHASIS = re.compile(r"(?<![^\W_])_|_(?![^\W_])")
+#: How many characters of a finding's message are shown, as room gets less.
+_DETAILS = (1000, 300, 100, 0)
+#: Chat servers that take the webhook cut or refuse a longer text.
+_LONGEST_TEXT = 4000
 
 
 class State(StrEnum):
@@ -28,7 +29,7 @@ class State(StrEnum):
     FIRING = "firing"
     REMINDER = "reminder"
     RESOLVED = "resolved"
-    #: Its document was deleted, so nobody knows.
+    #: Its document, or the part for it, was deleted, so nobody knows.
     REMOVED = "removed"
 
 
@@ -37,6 +38,7 @@ class Kind(StrEnum):
 
     FINDINGS = "findings"
     TEST = "test"
+    SUMMARY = "summary"
     #: For pings: work begins, has succeeded, has failed.
     START = "start"
     SUCCESS = "success"
@@ -56,6 +58,8 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: Empty once it is over.
     message: str = ""
     remedy: str = ""
+    reason: str = ""
+    causes: tuple[str, ...] = ()
 
     @property
     def over(self) -> bool:
@@ -68,6 +72,16 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
         if self.over:
             return self.state.upper()
         return f"STILL {self.severity.upper()}" if self.state is State.REMINDER else self.severity.upper()
+
+    @property
+    def heading(self) -> str:
+        """What it is about: "CRITICAL BackupFailing of default/vault"."""
+        subject = f" ({self.subject})" if self.subject else ""
+        return f"{self.label} {self.code}{subject} of {self.cluster or 'the manager'}"
+
+
+def _is_short(_title: str, text: str) -> bool:
+    return len(text) <= _LONGEST_TEXT
 
 
 class Message(Value, frozen=True, kw_only=True):
@@ -83,6 +97,9 @@ class Message(Value, frozen=True, kw_only=True):
     notices: tuple[Notice, ...] = ()
     #: How many findings remain for this receiver, whether this message names them or not.
     open: int = 0
+    #: The address of the status page, if it is configured.
+    page: str = ""
+    summary: Summary | None = None
 
     @property
     def severity(self) -> Severity | None:
@@ -92,30 +109,68 @@ class Message(Value, frozen=True, kw_only=True):
 
     @property
     def title(self) -> str:
-        """One line."""
+        """One line of plain text."""
+        return as_text(self._title)
+
+    @property
+    def text(self) -> str:
+        """Several lines of plain text."""
+        return self.render()[1]
+
+    @property
+    def _title(self) -> str:
+        if self.kind is Kind.SUMMARY:
+            return f"bao-backup: summary, {count_in_words(self.open, 'open finding')}"
         if len(self.notices) == 1:
-            return _plain(f"bao-backup: {_heading(self.notices[0])}")
+            return f"bao-backup: {self.notices[0].heading}"
         labels = Counter(each.label for each in self.notices)
         counted = ", ".join(f"{count} {label}" for label, count in labels.items())
         return f"bao-backup: {counted or self.kind}"
 
-    @property
-    def text(self) -> str:
-        """Several lines, without mentions and markup."""
-        lines = ["This is a test. Findings will arrive like this message."] if self.kind is Kind.TEST else []
-        shown = self.notices[:MOST_IN_TEXT]
-        if len(self.notices) > len(shown):
-            counts = Counter(f"{each.label} {each.code}" for each in self.notices)
-            lines += (f"{what}: {count_in_words(count, 'finding')}" for what, count in counts.items())
-            lines += (f"The first {len(shown)} follow; bao-backup status shows all.", "")
-        for each in shown:
-            lines += (*_describe(each), "")
-        lines.append(f"Sent by {self.source}.")
-        longest = _LONGEST_LINE if len(shown) > 1 else _LONGEST_LINE * 4
-        return "\n".join(_plain(line if len(line) <= longest else f"{line[:longest]}...") for line in lines)
+    def render(
+        self, escape: Callable[[str], str] = as_text, fits: Callable[[str, str], bool] = _is_short
+    ) -> tuple[str, str]:
+        """The title and the fullest text that `fits` with it. Each line is escaped.
+
+        Details go first, then findings, then lines from the end: the first sentence and its remedy stay.
+        """
+        title = escape(self._title)
+        for shown in range(MOST_IN_TEXT, 0, -1):
+            for longest in _DETAILS if shown == 1 else _DETAILS[:2]:
+                lines = [escape(line) for line in self._lines(shown, longest)]
+                if fits(title, "\n".join(lines)):
+                    return title, "\n".join(lines)
+        while len(lines) > 1 and not fits(title, "\n".join(lines)):
+            lines.pop()
+        while len(lines[0]) > 1 and not fits(title, "\n".join(lines)):
+            lines[0] = lines[0][: len(lines[0]) * 9 // 10]
+        return title, "\n".join(lines).rstrip()
+
+    def _lines(self, shown: int, longest: int) -> Iterator[str]:
+        if self.kind is Kind.TEST:
+            yield "This is a test. Findings will arrive like this message."
+        if self.summary is not None:
+            yield from self.summary.lines(shown * 2 if longest else 0)
+            yield from (
+                f"{count_in_words(self.open, 'finding')} {'is' if self.open == 1 else 'are'} open.",
+                "",
+            )
+        for each in self.notices[:shown]:
+            yield from (*_describe(each, longest), "")
+        others: dict[str, list[str]] = {}
+        for each in self.notices[shown:]:
+            others.setdefault(f"{each.label} {each.code}", []).append(each.cluster or "the manager")
+        for what, names in others.items():
+            more = f" and {len(names) - MOST_IN_TEXT} more" if len(names) > MOST_IN_TEXT else ""
+            yield f"Also {what}: {', '.join(names[:MOST_IN_TEXT])}{more}."
+        if others:
+            yield "bao-backup status shows all findings."
+        if self.page:
+            yield f"Status page: {self.page}"
+        yield f"Sent by {self.source}."
 
     def to_json(self) -> bytes:
-        """The body of a webhook. `text` is for chat servers that take Slack's form."""
+        """The body of a webhook. `title` and `text` are Markdown, for chat servers that take Slack's form."""
         counts = Counter((each.state, each.code, each.severity) for each in self.notices)
         data = {
             "source": self.source,
@@ -128,23 +183,29 @@ class Message(Value, frozen=True, kw_only=True):
             "findings": self.notices[:MOST_IN_JSON],
             "omitted": max(0, len(self.notices) - MOST_IN_JSON),
         }
+        optional = {
+            name: value for name, value in {"page": self.page, "summary": self.summary}.items() if value
+        }
+        title, text = self.render(as_markdown)
         head = {"type": f"bao-backup.{self.kind}", "timestamp": self.time}
-        return msgspec.json.encode(head | {"title": self.title, "text": self.text, "data": data})
+        return msgspec.json.encode(head | {"title": title, "text": text, "data": data | optional})
 
 
-def _heading(notice: Notice) -> str:
-    subject = f" ({notice.subject})" if notice.subject else ""
-    return f"{notice.label} {notice.code}{subject} of {notice.cluster or 'the manager'}"
-
-
-def _describe(notice: Notice) -> tuple[str, ...]:
-    heading, since = _heading(notice), time_in_words(notice.since)
+def _describe(notice: Notice, longest: int) -> Iterator[str]:
+    """One plain sentence, the remedy, and at most so many characters of the details."""
+    who, since = notice.cluster or "the manager", time_in_words(notice.since)
     if notice.state is State.REMOVED:
-        return (f"{heading}: the cluster's document is gone, so it is not backed up any more",)
-    if notice.over:
-        return (f"{heading}, which began {since}",)
-    return f"{heading}, since {since}", f"Why: {notice.message}", f"What to do: {notice.remedy}"
+        yield f"Nobody watches this for {who} any more: its document, or the part for this, is gone."
+    elif notice.over:
+        yield f"This trouble of {who} is over."
+    else:
+        sentence = lead_sentence(notice.code, notice.reason, who)
+        yield sentence or f"{notice.cluster or 'The manager'}: {_cut(notice.message, longest or _DETAILS[1])}"
+        yield f"What to do: {notice.remedy}"
+        if sentence and longest:
+            yield f"Details: {_cut(notice.message.replace(f'; {notice.remedy}', ''), longest)}"
+    yield f"{notice.heading}, {'which began' if notice.over else 'since'} {since}"
 
 
-def _plain(line: str) -> str:
-    return _EMPHASIS.sub("\uff3f", one_line(line).translate(_HARMLESS))
+def _cut(text: str, longest: int) -> str:
+    return text if len(text) <= longest else f"{text[:longest]}..."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bao_backup.core.health.finding import CODES, Code, Finding, Severity, found
+from bao_backup.core.health.finding import Code, Finding, failure, found
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.expiry import is_due
 
@@ -14,6 +14,8 @@ FAILURES = {
     "scrub": Code.SCRUB_FAILED,
     "drill": Code.DRILL_FAILED,
     "copy": Code.COPY_FAILED,
+    "prune": Code.PRUNE_FAILED,
+    "verify": Code.VERIFY_FAILED,
 }
 
 
@@ -21,9 +23,7 @@ def run_findings(command: str, result: Result) -> Iterator[Finding]:
     """What a person must know of this result. No manager retries the run, so a failure is urgent."""
     at = result.finished
     if result.exit_code:
-        code = FAILURES[command]
-        critical = Severity.CRITICAL in CODES[code].severities
-        yield found(code, at, f"{result.reason}: {result.message}", critical=critical)
+        yield failure(FAILURES[command], at, command, result.reason, result.message, urgent=True)
     if command != "backup":
         return
     if result.retention is not None and result.retention.failed:

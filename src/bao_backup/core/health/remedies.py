@@ -1,0 +1,85 @@
+"""What the reason of a failure means, in plain words, and what to do about it."""
+
+from __future__ import annotations
+
+import re
+
+from bao_backup.core.catalog.names import parse_key
+
+# Each module adds its types to the tree of errors, in which a reason is looked up.
+from bao_backup.core.errors import configuration, keys, kubernetes, server, storage  # noqa: F401
+from bao_backup.core.errors.base import error_type_of
+from bao_backup.core.errors.drill import DrillFailedError
+from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError, StoredDiffersError
+
+#: The reasons that are evidence against a stored backup.
+DAMAGE = frozenset(
+    each.reason for each in (ArchiveError, ArchiveTruncatedError, StoredDiffersError, DrillFailedError)
+)
+
+#: For reasons that are no error's, or whose hint is written for somebody who has just typed a command.
+_REMEDIES = {
+    "NoLeader": "unseal the servers if they are sealed (bao operator unseal); else check that they run, "
+    "and that their addresses are right",
+    "InvalidConfiguration": "correct the setting or the file that is named, then run bao-backup check",
+    "Interrupted": "find out what stopped the run, and run it again",
+    "InternalError": "check this machine's disk and memory; else report the run's log",
+    "ClusterNotRunning": "find out why the cluster's operator does not report it as Running",
+    "RestoreHold": "check the restored cluster, and acknowledge the restore to the OpenBao operator",
+    "BreakGlass": "follow the steps in status.breakGlass, and set spec.breakGlassAck to its nonce",
+    "UpgradeInProgress": "let the upgrade finish, or find out why it is stuck",
+    "RestoreInProgress": "let the restore finish; if no manager works on it, delete its document",
+    "OperationLocked": "let the operation finish that holds the cluster's lock",
+    "BackupRunning": "find out why the last run is slow, or back up less often",
+    "TooManyRuns": "raise --max-runs, or spread the schedules with jitterSeconds",
+    "RunLost": "find out who deleted the run, then run bao-backup trigger",
+    "SlotMissed": "find out why the manager was down or could not write, then run bao-backup trigger",
+    "ScheduleChanged": "run bao-backup trigger, or wait for the next slot",
+    "NoResult": "read the run's log: it was killed, or its machine went down",
+}
+_CAUSES = {
+    "NoLeader": "the server is sealed, down or without a leader",
+    "ServerUntrusted": "the server's certificate does not verify",
+    "TokenUnknown": "the server does not accept the token",
+    "SnapshotDenied": "the login may not read snapshots",
+    "StorageDenied": "the store denies access",
+    "StorageLoginFailed": "the store refuses the credentials",
+    "StorageLoginExpired": "the store's credentials have expired",
+    "StorageUnreachable": "the store cannot be reached",
+    "StorageFull": "the store is full",
+    "StorageQuotaReached": "the store is full",
+    "BucketNotFound": "the bucket or folder is missing",
+    "ObjectNotFound": "a backup is missing from the store",
+    "DeadlineExceeded": "it took too long",
+    "InvalidDocument": "its document is not valid",
+    "InvalidConfiguration": "its configuration is wrong",
+    "SlotMissed": "no manager started it",
+}
+_CAUSES_BY_EXIT_CODE = {
+    2: "the login to the server does not work",
+    3: "no active server is found",
+    4: "the server sends no snapshot",
+    5: "there is a problem with the store",
+    7: "it was interrupted",
+}
+
+
+def cause_of(reason: str) -> str:
+    """The reason as a clause. Empty if there are no better words than its name."""
+    return _CAUSES.get(reason) or _CAUSES_BY_EXIT_CODE.get(error_type_of(reason).exit_code, "")
+
+
+def remedy_of(reason: str) -> str:
+    """What to do about a failure with this reason. Empty for an unknown one."""
+    kind = error_type_of(reason)
+    return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else "")
+
+
+def remedy_of_damage(message: str) -> str:
+    """What to do about the bad or missing backup that the message names."""
+    named = (word for word in re.split(r"[\s:;,]+", message) if parse_key(word, word.rpartition("/")[0]))
+    name = next(named, "KEY").rpartition("/")[2]
+    return (
+        "take a new backup; repair this one with bao-backup copy from a secondary target, "
+        f"or else remove it: bao-backup discard {name}"
+    )

@@ -1,0 +1,47 @@
+"""The sentence that a message about a finding begins with."""
+
+from __future__ import annotations
+
+from bao_backup.core.health.finding import Code, is_damage
+from bao_backup.core.health.remedies import cause_of
+
+_SENTENCES: dict[str, str] = {
+    Code.MANAGER_DOWN: "No manager runs, so no backup starts",
+    Code.WRITES_REFUSED: "The manager cannot save its state, so no backup starts",
+    Code.DOCUMENTS_UNREADABLE: "The manager cannot read its documents",
+    Code.NO_DOCUMENTS: "The manager has no cluster to back up",
+    Code.INVALID_DOCUMENT: "The document of {} is not valid",
+    Code.NOT_CONFIGURED: "No backups are configured for {}",
+    Code.LOGIN_MISSING: "No backup of {} can start without a login",
+    Code.BACKUP_OVERDUE: "The backup of {} is overdue",
+    Code.BACKUP_ARCHIVED: "The newest backup of {} is archived, so a restore has to wait",
+    Code.BACKUP_FAILING: "The backup of {} fails",
+    Code.CREDENTIAL_EXPIRING: "A credential for the backups of {} expires",
+    Code.BACKUPS_MISSING: "Something else deleted the earlier backups of {}",
+    Code.INVENTORY_DROPPED: "A backup of {} holds far less than the one before it",
+    Code.SUSPENDED: "The backups of {} are switched off",
+    Code.KEYS_NOT_PROVEN: "The known keys may not open the newest backup of {}",
+    Code.CHECK_FAILED: "The check of {} failed",
+    Code.RETENTION_FAILED: "Old backups of {} cannot be deleted",
+    Code.SCRUB_FAILED: "The stored backups of {} could not be verified",
+    Code.SCRUB_OVERDUE: "The stored backups of {} were not verified in time",
+    Code.VERIFY_FAILED: "A stored backup of {} could not be verified",
+    Code.DRILL_FAILED: "The restore drill of {} failed",
+    Code.DRILL_OVERDUE: "The restore drill of {} is overdue",
+    Code.COPY_FAILED: "The backups of {} could not be copied",
+    Code.COPY_OVERDUE: "The copy of the backups of {} is overdue",
+    Code.PRUNE_FAILED: "Old backups of {} cannot be deleted",
+    Code.PRUNE_OVERDUE: "Old backups of {} were not deleted in time",
+    Code.PROBABLE_MISTAKE: "The document of {} probably has a mistake",
+    Code.RECEIVER_FAILING: "Notifications may not arrive",
+    Code.RECEIVER_UNKNOWN: "A document names a receiver that does not exist",
+}
+
+
+def lead_sentence(code: str, reason: str, cluster: str) -> str:
+    """What is wrong and why, without keys, addresses and codes. Empty: the finding's own message will do."""
+    if is_damage(code, reason):
+        return f"A stored backup of {cluster} is damaged."
+    if code not in _SENTENCES:
+        return ""
+    return ": ".join(filter(None, (_SENTENCES[code].format(cluster), cause_of(reason)))) + "."

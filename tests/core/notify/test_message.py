@@ -1,0 +1,86 @@
+"""The words of a message: its first sentence, its remedy, its escapes and its length."""
+
+from __future__ import annotations
+
+import json
+import re
+from datetime import UTC, datetime
+from html import escape
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from markdown_it import MarkdownIt
+
+from bao_backup.core.health.finding import Code, failure, found
+from bao_backup.core.health.remedies import remedy_of
+from bao_backup.core.notify.ledger import notice_of
+from bao_backup.core.notify.markup import as_markdown, as_text
+from bao_backup.core.notify.message import Kind, Message
+
+NOW = datetime(2026, 11, 22, tzinfo=UTC)
+NAME = "2026-11-21T02-00-00Z-5c7ad90e.snap"
+SEALED = failure(Code.BACKUP_FAILING, NOW, "backup", "NoLeader", "https://vault:8200: sealed " + "x" * 900)
+
+
+def message(*findings, **more):
+    """A message about a cluster for each finding."""
+    notices = tuple(notice_of(f"ns/c{number}", each) for number, each in enumerate(findings))
+    return Message(id="1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=notices, **more)
+
+
+def test_a_sealed_server_is_to_be_unsealed():
+    """The page is linked only if its address is known."""
+    first, second, *_ = message(SEALED).text.splitlines()
+    assert first == "The backup of ns/c0 fails: the server is sealed, down or without a leader."
+    assert second.startswith("What to do: unseal")
+    assert "page" not in message(SEALED).text
+    linked = json.loads(message(SEALED, page="https://backups.example/").to_json())
+    assert linked["data"]["page"] == "https://backups.example/"
+    assert "https://backups.example/" in linked["text"]
+
+
+def test_damage_names_the_repair_and_then_the_removal():
+    """A corrupt snapshot during a backup was never stored."""
+    why = f"ns/c0/{NAME}: prove file:///b/ns/c0/{NAME}: its gzip stream is corrupt"
+    damage = failure(Code.SCRUB_FAILED, NOW, "scrub", "ArchiveCorrupt", why)
+    assert damage.critical
+    assert message(damage).text.splitlines()[0] == "A stored backup of ns/c0 is damaged."
+    assert re.search(f"bao-backup copy.*bao-backup discard {NAME}$", damage.remedy)
+    assert "discard" not in failure(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
+
+
+def test_every_reason_of_a_failure_has_a_remedy():
+    """Those of the page of errors, without the reasons to wait that are no failure."""
+    page = (Path(__file__).parents[3] / "docs/reference/errors.md").read_text()
+    tables = page[page.index("### Exit code 1") : page.index("\nIf a run leaves no result")]
+    reasons = set(re.findall(r"^\| `(\w+)` \|", tables, re.MULTILINE))
+    waits = {
+        "NotConfigured",
+        "Paused",
+        "Suspended",
+        "AuthenticationRequired",
+        "ManagerStopping",
+        "HealthUnknown",
+    }
+    assert {each for each in reasons if not remedy_of(each)} == waits
+    assert found(Code.BACKUP_FAILING, NOW, "", reason="OfANewerRelease").remedy
+
+
+@pytest.mark.parametrize("limit", [10, 160, 400, 1000, 2000])
+def test_a_text_fits_and_keeps_what_matters(limit):
+    """The remedy outlasts the details, and all clusters are named where there is room."""
+    _, text = message(*[SEALED] * 6).render(fits=lambda _, text: len(text) <= limit)
+    assert 0 < len(text) <= limit
+    assert (SEALED.remedy in text) == (limit >= 400)
+    assert limit < 1000 or all(f"ns/c{number}" in text for number in range(6))
+
+
+@settings(max_examples=300, derandomize=True, deadline=None)
+@given(st.lists(st.sampled_from([*"*_~`[]()<>\\!|# a/", "**", "http://a", "@x"]), max_size=12).map("".join))
+def test_rendered_markdown_is_the_text(words):
+    """So it can be copied, and nothing in it is markup."""
+    line = f"a {words}"
+    rendered = MarkdownIt().enable("strikethrough").renderInline(as_markdown(line))
+    assert rendered == escape(as_text(line))
