@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from bao_backup.adapters.local.file_lock import take_lock, wait_for_lock
+from bao_backup.adapters.local.file_lock import is_locked, wait_for_lock
 from bao_backup.core.errors.configuration import AnotherManagerError, ConfigurationError
 
 
@@ -39,6 +39,6 @@ def manager_runs(folder: Path) -> bool:
         hint = "run it as the manager's user"
         raise ConfigurationError(f"look at the state directory {folder}", why, hint=hint) from error
     try:
-        return not take_lock(descriptor)
+        return is_locked(descriptor)
     finally:
         os.close(descriptor)

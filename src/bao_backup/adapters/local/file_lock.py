@@ -20,6 +20,16 @@ def take_lock(descriptor: int) -> bool:
     return True
 
 
+def is_locked(descriptor: int) -> bool:
+    """Whether a process holds the lock. The test is a shared lock, so two tests do not see each other."""
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    fcntl.flock(descriptor, fcntl.LOCK_UN)
+    return False
+
+
 def wait_for_lock(descriptor: int) -> bool:
     """Lock the file as `take_lock`; waits for processes that only test whether it is locked."""
     for attempt in range(ATTEMPTS):
