@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,7 +14,7 @@ import pytest
 from tests.cli.world import CONFIGURING, Answer
 from tests.cluster.operator.site import Site
 from tests.harness import forks
-from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, SaysNothing
+from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, Hangs, SaysNothing
 
 from bao_backup.adapters.kubernetes.api.names import KEY, TRIGGER
 
@@ -119,6 +120,37 @@ def test_a_request_that_may_not_start_yet(site: Site) -> None:
     )
     assert answer.err.count(" waits: OperationLocked: somebody holds") == 1
     assert site.jobs() == []
+
+
+def test_a_request_ends_with_its_gate(site: Site) -> None:
+    """One gate times out before its run, one during its run, and one is killed. None leaves a backup."""
+    gate = ("--wait", "--class", "pre-upgrade")
+    for name in ("late", "killed", "running"):
+        site.add(name)
+    site.node.decide(site.namespace, "running", Hangs())
+    for name in ("late", "killed"):
+        site.set_status({"operationLock": {"operation": "Upgrade", "holder": "somebody"}}, name)
+
+    def start(name):
+        words = ("trigger", f"{site.namespace}/{name}", "--kubeconfig", site.plane.kubeconfig, *gate)
+        return subprocess.Popen(
+            [sys.executable, "-m", "bao_backup", *words], stderr=subprocess.PIPE, text=True
+        )
+
+    with site.managed(), start("killed") as killed, start("running") as running:
+        assert any(" waits: OperationLocked" in line for line in killed.stderr)
+        killed.kill()
+        late = trigger(site, *gate, "--timeout", "2", name="late")
+        assert (late.code, "the request ends with this command" in late.complaint) == (7, True)
+        assert TRIGGER not in site.cluster("late")["metadata"]["annotations"]
+        for name in ("late", "killed"):
+            site.set_status({"operationLock": None}, name)
+        assert any(" waits for the run backup-running-" in line for line in running.stderr)
+        running.kill()
+        site.until_told("BackupRequestEnded", "killed")
+        assert site.until_settled("running")["lastFailureReason"] == "GateEnded"
+    assert site.jobs("late") == site.jobs("killed") == []
+    assert "waiting" not in site.backup("killed")
 
 
 def test_a_request_that_nobody_takes_up(site: Site) -> None:

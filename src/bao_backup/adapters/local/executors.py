@@ -139,6 +139,10 @@ class Executors:
         if now - seen > row.deadline + KILL_AFTER:
             self._processes.send(self.folder_of(row.uid, row.name), signal.SIGKILL)
 
+    def interrupt(self, uid: str, name: str) -> None:
+        """Interrupt a run, if it is under way: it aborts its upload, and writes a result."""
+        self._processes.send(self.folder_of(uid, name), signal.SIGTERM)
+
     def interrupt_upkeep(self) -> None:
         """Interrupt scheduled work beside the backups: the next run goes on with it."""
         for row in self.runs.open():

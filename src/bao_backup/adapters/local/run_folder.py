@@ -12,7 +12,7 @@ import shutil
 from hashlib import sha256
 from pathlib import Path
 
-from bao_backup.adapters.local.file_lock import take_lock, wait_for_lock
+from bao_backup.adapters.local.file_lock import is_locked, wait_for_lock
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
@@ -65,7 +65,7 @@ class RunFolder:
         except FileNotFoundError:
             return False
         try:
-            return not take_lock(descriptor)
+            return is_locked(descriptor)
         finally:
             os.close(descriptor)
 
@@ -84,12 +84,12 @@ class RunFolder:
         except FileNotFoundError:
             return None
 
-    def last_output(self, size: int = 500) -> str:
-        """The end of the executor's output, on one line, for runs that ended without a result."""
+    def last_output(self, size: int = 500, *, lines: int = 500) -> str:
+        """The end of the executor's output, on one line."""
         try:
             with self.log_file.open("rb") as log:
                 log.seek(max(0, log.seek(0, os.SEEK_END) - size))
-                return " ".join(log.read().decode(errors="replace").split())
+                return " ".join(b" ".join(log.readlines()[-lines:]).decode(errors="replace").split())
         except FileNotFoundError:
             return ""
 

@@ -88,6 +88,7 @@ class LocalRuntime:
         self.executors = Executors(folder / "runs", self.runs, clock)
         self._limit = ConcurrencyLimit(most_runs)
         self._reported_ends: set[tuple[str, str]] = set()
+        self._abandoned: set[tuple[str, int, str]] = set()
         #: The clusters that a command was restoring at the last poll.
         self._restored: set[str] = set()
         self._data_version = self.database.data_version
@@ -132,7 +133,7 @@ class LocalRuntime:
         entry = self._entry(row)
         self._limit.update(uid, row.status)
         self._limit.running = self._running()
-        runs = self.executors.of(uid)
+        runs, trigger = self.executors.of(uid), self.requests.oldest(uid)
         observed = Observed(
             namespace=entry.namespace,
             name=entry.name,
@@ -145,7 +146,8 @@ class LocalRuntime:
             lock=_foreign_lock(entry) or self._lock_in_force(row),
             runs=tuple(run for run in runs if task_of_run(run.name) is None),
             task_runs=tuple(run for run in runs if task_of_run(run.name) is not None),
-            trigger=self.requests.oldest(uid),
+            trigger=trigger,
+            gate=self.requests.gate_of(uid, trigger),
             can_probe_health=True,
             room=self._limit.admits(uid),
             upkeep_room=not any(is_upkeep(row.name) for row in self._under_way()),
@@ -224,7 +226,7 @@ class LocalRuntime:
 
         It also kills runs long after their deadline, and drops removed clusters whose runs have ended.
         """
-        changed = self._released_clusters()
+        changed = self._released_clusters() | self._end_with_gates()
         for row in self.runs.open():
             run = (row.uid, row.name)
             if self.executors.is_under_way(row):
@@ -241,6 +243,19 @@ class LocalRuntime:
         self._drop_removed_clusters()
         self._limit.running = self._running()
         return changed | self._limit.call_next(self._clock.monotonic())
+
+    def _end_with_gates(self) -> set[str]:
+        """Interrupt the runs whose gates have ended, once. Returns the clusters of such requests."""
+        abandoned = {
+            (uid, number, run)
+            for uid, number, run in self.requests.abandoned()
+            if not run or self.executors.folder_of(uid, run).claimed_by()
+        }
+        new, self._abandoned = abandoned - self._abandoned, abandoned
+        for uid, _, run in new:
+            if run:
+                self.executors.interrupt(uid, run)
+        return {uid for uid, _, _ in new}
 
     def _running(self) -> set[str]:
         """The clusters that count against the limit: with an attempt under way, or a process.

@@ -1,6 +1,8 @@
 """Requests for a backup now: the class that one asks for, and how its author follows it in the status.
 
 A request is one text, since it travels as the value of an annotation. Its beginning names the class.
+A gate is the command that waits for a backup before an upgrade. Its request ends with it: a later backup of
+that class would hold upgraded data, and retention would delete a real one for it.
 """
 
 from __future__ import annotations
@@ -15,6 +17,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 #: The classes that people may ask for. Others are made by restores and by `reseal`.
 REQUESTED_CLASSES = (ORDINARY, PRE_UPGRADE_KIND)
+#: How the request of a gate ends.
+WITH_GATE = "-while-gate-waits"
 
 
 def trigger_of_class(name: str) -> Trigger:
@@ -41,6 +45,11 @@ def kind_of_trigger(trigger: Trigger) -> str:
 def request_for(trigger: Trigger, unique: str) -> str:
     """The request for a run with this trigger. `unique` tells it from all earlier ones."""
     return "-".join(filter(None, (kind_of_trigger(trigger), unique)))
+
+
+def has_gate(request: str) -> bool:
+    """Whether the request ends with its gate."""
+    return request.startswith(PRE_UPGRADE_KIND) and request.endswith(WITH_GATE)
 
 
 def check_class(request: str, trigger: Trigger) -> None:

@@ -9,6 +9,7 @@ from tests.adapters.kubernetes.runtime.site import NAMESPACE, OUR_LOCK, UNDER_WA
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS
+from bao_backup.adapters.kubernetes.runtime.run_limit import IN_DOUBT_SECONDS
 from bao_backup.core.documents.status import BackupStatus, WaitingSlot
 from bao_backup.core.errors.kubernetes import KubernetesError
 
@@ -63,7 +64,7 @@ def test_a_listing_during_a_write(before, after, room):
 
 
 def test_a_write_whose_answer_was_lost():
-    """The attempt is stored, so it counts as soon as the manager sees it."""
+    """The attempt is stored, so it counts."""
 
     async def work(site):
         async def lose(request):
@@ -76,9 +77,32 @@ def test_a_write_whose_answer_was_lost():
         site.server.befall = lose
         with pytest.raises(KubernetesError):
             await save(site, UNDER_WAY)
+        await site.see()
+        assert not await has_room(site, other), "also before the watch tells of it"
         site.runtime.cache.store_cluster(site.there())
         assert (await site.see()).status.attempt == UNDER_WAY.attempt
         assert not await has_room(site, other)
+
+    Site(most_runs=1).run(work)
+
+
+def test_a_cluster_that_cannot_be_written_gives_its_place_back():
+    """Nobody knows whether its status is stored. Its retries do not keep the others out for good."""
+
+    async def work(site):
+        async def fail(_):
+            return 504, failure(504)
+
+        other = await queue_another(site)
+        site.server.befall = fail
+        site.runtime._limit.remove(other)
+        for _ in range(2):
+            with pytest.raises(KubernetesError):
+                await save(site, UNDER_WAY)
+            assert not await has_room(site, other)
+            site.runtime._clock.advance(IN_DOUBT_SECONDS * 0.6)
+        await site.see()
+        assert await has_room(site, other)
 
     Site(most_runs=1).run(work)
 

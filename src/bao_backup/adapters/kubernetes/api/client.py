@@ -135,6 +135,13 @@ class KubernetesApi:
         if time.monotonic() < works_from:
             raise KubernetesUnreachableError(doing, "the watch ended at once", hint=_WATCH_HINT)
 
+    async def last_log_line(self, namespace: str, pod: str) -> str:
+        """The last line that the pod has logged, or its beginning."""
+        path, query = f"{path_of(PODS, namespace, pod)}/log", {"tailLines": "1", "limitBytes": "2000"}
+        with self._translated(f"ask the Kubernetes API to GET {path}"):
+            answer = await self._send("GET", path, query, _request_timeout=self._timeout)
+            return str(answer.data.decode(errors="replace"))
+
     async def data_version(self, kind: Kind, namespace: str = "") -> str:
         """The version of the API server's data. It only increases, unless older data are restored."""
         page = await self._call("GET", path_of(kind, namespace), query={"limit": "1"})

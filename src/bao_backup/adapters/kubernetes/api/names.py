@@ -25,6 +25,10 @@ BACKUP_TYPE = "openbao.org/backup-type"
 
 #: Annotation of a cluster: any value asks for a manual run.
 TRIGGER = "openbao.org/trigger-backup"
+#: Annotation of a cluster: a gate's request, a space, and a number that it raises while it waits.
+GATE = "openbao.org/trigger-gate"
+#: In place of that number: the gate has given up.
+GATE_ENDED = "ended"
 #: Annotation with the manager's status, if the installed CRD lacks fields for it: of a Lease, and as a copy
 #: of the cluster.
 MEMORY = "openbao.org/bao-backup-memory"
@@ -46,7 +50,7 @@ RESTORE_UID = "openbao.org/restore-uid"
 RELEASED = "openbao.org/restore-released"
 #: Annotation of a Job of ours that has ended, and whose result is in the status.
 RECORDED = "openbao.org/result-recorded"
-#: Annotation of a Job that the manager ended since its pod could not start: "REASON: MESSAGE".
+#: Annotation of a Job that the manager ended: "REASON: MESSAGE".
 ENDED_BECAUSE = "openbao.org/ended-because"
 #: Annotation of the Lease: the namespaces that its holder manages, with spaces between them. Empty: all.
 MANAGED_NAMESPACES = "openbao.org/managed-namespaces"

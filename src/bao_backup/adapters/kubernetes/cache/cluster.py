@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
-from bao_backup.adapters.kubernetes.api.names import MEMORY
+from bao_backup.adapters.kubernetes.api.names import GATE, MEMORY
 from bao_backup.core.admission.hosts import with_plain_http
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, read_lock, with_status
@@ -71,6 +71,8 @@ class CachedCluster(NamedTuple):
     twin: str = ""
     #: The request in the second group's annotation, where both groups have one.
     second_trigger: str = ""
+    #: The annotation with the heartbeat of a gate; empty when there is none.
+    gate: str = ""
     #: The hosts that its target may ask over plain HTTP.
     plain_http: tuple[str, ...] = ()
 
@@ -95,6 +97,7 @@ class CachedCluster(NamedTuple):
             trigger_key=trigger,
             hold=((hold, annotations[hold]),) if hold else (),
             second_trigger=annotations.get(second, ""),
+            gate=annotations.get(GATE, ""),
         )
 
     @property

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from bao_backup.adapters.kubernetes.api.client import (
     CLUSTER_KINDS,
     LEASES,
+    PODS,
     RESTORE_KINDS,
     Json,
     Kind,
@@ -18,6 +19,7 @@ from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.memory import MEMORY_SELECTOR, Memory, lease_name, with_memory
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.adapters.kubernetes.cache.twins import in_force
+from bao_backup.adapters.kubernetes.job_outcome.reasons import quoted
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 from bao_backup.core.reconcile.backup.document_status import STORE_VERIFIED
 
@@ -78,6 +80,26 @@ async def list_restores(api: KubernetesApi, namespace: str = "") -> list[CachedR
     """The restores of the namespace ("": of all)."""
     bodies = await _of_both_groups(api, RESTORE_KINDS, lambda kind: api.list(kind, namespace))
     return [CachedRestore.of(body) for body in bodies]
+
+
+async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
+    """What the Job's pod does, for people: why it has not started, or the last line of its log."""
+    try:
+        selector = f"batch.kubernetes.io/job-name={job}"
+        pods = [pod async for pod in api.list(PODS, namespace, labelSelector=selector)]
+        pod = max(pods, key=lambda each: each["metadata"]["creationTimestamp"], default=None)
+        if pod is None:
+            return "its pod does not exist yet"
+        if pod["status"].get("phase") == "Pending":
+            states = [each["state"].get("waiting", {}) for each in pod["status"].get("containerStatuses", ())]
+            reasons = (each.get("reason") for each in (*states, *pod["status"].get("conditions", ())))
+            return f"its pod has not started ({next(filter(None, reasons), 'Pending')})"
+        return quoted(await api.last_log_line(namespace, pod["metadata"]["name"])) or "it has started"
+    except KubernetesError:
+        return (
+            "it is under way, or waits for a leader, as at a sealed server; "
+            f"kubectl -n {namespace} logs job/{job} says which"
+        )
 
 
 def _as_managed(documents: list[CachedCluster]) -> CachedCluster:

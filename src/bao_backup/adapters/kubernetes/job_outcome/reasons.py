@@ -66,6 +66,7 @@ REASONS = {
     "DeadlineExceeded": ReasonMeaning(
         exit_code=7, hint="raise spec.backup.activeDeadlineSeconds, or look for what is slow"
     ),
+    "GateEnded": ReasonMeaning(exit_code=7, hint="run the gate again before you upgrade"),
     "NoResult": ReasonMeaning(exit_code=8, hint="look at the log of the Job's pod"),
 }
 

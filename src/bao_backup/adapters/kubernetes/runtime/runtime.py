@@ -24,9 +24,11 @@ from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_h
 from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
 from bao_backup.adapters.kubernetes.runtime.cluster_writes import ClusterWrites
 from bao_backup.adapters.kubernetes.runtime.events import event_of, trigger_stays
+from bao_backup.adapters.kubernetes.runtime.gates import Gates
 from bao_backup.adapters.kubernetes.runtime.jobs import JobRuns
 from bao_backup.adapters.kubernetes.runtime.refusals import Refusals
 from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
+from bao_backup.adapters.kubernetes.runtime.run_limit import RunLimit
 from bao_backup.core.catalog.names import task_of_run
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock, StartRun
@@ -42,7 +44,6 @@ from bao_backup.core.errors.kubernetes import (
 )
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.ready import ready_condition
-from bao_backup.core.reconcile.backup.concurrency_limit import ConcurrencyLimit
 from bao_backup.core.reconcile.backup.observed import (
     Blocked,
     ClearTrigger,
@@ -90,10 +91,9 @@ class KubernetesRuntime:
         self._report = report
         self._changed = changed
         self._gone = gone
-        self._limit = ConcurrencyLimit(most_runs)
-        #: clusters whose status is being written: the limit knows it, and the cache not yet
-        self._writing: set[str] = set()
         self.cache = ObjectCache(changed, self._cluster_gone, options.allowlist.plain_http)
+        self._limit = RunLimit(most_runs, self.cache.clusters, clock)
+        self.gates = Gates(clock)
         self.runs = JobRuns(api, self.cache, clock)
         self.writes = ClusterWrites(api, self.cache, clock)
         self.refusals = Refusals(clock)
@@ -112,21 +112,8 @@ class KubernetesRuntime:
             refused = await self.cache.relist(self._api, namespaces)
         finally:
             reading.cancel()
-        waiting: list[tuple[datetime, str]] = []
-        for cached in self.cache.clusters.values():
-            status = cached.read_status()
-            if status.attempt is not None and status.attempt.under_way:
-                self._count_stored(cached.uid)
-            elif status.waiting is not None:
-                waiting.append((status.waiting.slot, cached.uid))
-        for _, uid in sorted(waiting):
-            self._count_stored(uid)
+        self._limit.count_all()
         return refused
-
-    def _count_stored(self, uid: str) -> None:
-        cached = self.cache.clusters.get(uid)
-        if cached is not None and uid not in self._writing:
-            self._limit.see(uid, cached.read_status())
 
     def start_waiting(self) -> None:
         """Have the clusters reconciled whose turn has come within the limit on runs."""
@@ -137,7 +124,7 @@ class KubernetesRuntime:
 
     async def observe(self, uid: str) -> tuple[Observed, str]:
         cached = self.cache.cluster(uid)
-        self._count_stored(uid)  # a write may have succeeded without an answer
+        self._limit.count_stored(uid)  # a write may have succeeded without an answer
         document, problems = self.read_document(cached)
         jobs = [job for job in self.cache.jobs.of(cached.namespace, cached.name) if not is_forgotten(job)]
         runs = [await self.runs.of(job, uid) for job in jobs if backs_up(job)]
@@ -160,6 +147,7 @@ class KubernetesRuntime:
                 *(run for run in refused if task_of_run(run.name) is not None),
             ),
             trigger=cached.trigger,
+            gate=self.gates.of_request(cached),
             second_trigger=cached.second_trigger,
             trigger_stays=self.writes.trigger_stays(cached),
             room=self._limit.admits(uid),
@@ -176,12 +164,13 @@ class KubernetesRuntime:
         if uid not in self.cache.clusters or version != cached.version or not self._limit.update(uid, status):
             return False
         try:
-            await self._write(cached, status, lock)
+            async with self._limit.writing(cached, status, self.writes.refresh):
+                await self.writes.status(cached, status, lock, self.ready_of(cached, status)[0])
         except KubernetesMissingError:
             self.writes.forget(uid)
             return False
         except KubernetesError as error:
-            self._count_stored(uid)
+            self._limit.count_stored(uid)
             if not isinstance(error, KubernetesConflictError):
                 first = uid not in self.refusals
                 self.refusals.refused(uid, error)
@@ -195,13 +184,6 @@ class KubernetesRuntime:
         self.refusals.written(uid)
         self.start_waiting()
         return True
-
-    async def _write(self, cached: CachedCluster, status: BackupStatus, lock: OperationLock | None) -> None:
-        self._writing.add(cached.uid)
-        try:
-            await self.writes.status(cached, status, lock, self.ready_of(cached, status)[0])
-        finally:
-            self._writing.discard(cached.uid)
 
     async def start(self, uid: str, run: StartRun) -> None:
         cached = self.cache.cluster(uid)
@@ -336,6 +318,7 @@ class KubernetesRuntime:
         self.refusals.forget(uid)
         self.writes.cluster_gone(uid)
         self._limit.remove(uid)
+        self.gates.forget(uid)
         self._start_errors.pop(uid, None)
         self._terminating.discard(uid)
         self.counted.pop(uid, None)

@@ -1,4 +1,4 @@
-"""Checks runs without events: pods that cannot start, lost nodes, lost events."""
+"""Checks runs without events: pods that cannot start, lost nodes, lost events, gates that have ended."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.names import ENDED_BECAUSE
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid
 from bao_backup.adapters.kubernetes.job_outcome.outcome import could_not_start, hung, is_finished, needs_pods
-from bao_backup.adapters.kubernetes.job_outcome.reasons import ended_because
+from bao_backup.adapters.kubernetes.job_outcome.reasons import RunExplanation, ended_because
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesMissingError
@@ -54,12 +54,30 @@ class RunWatch:
     async def _check_run(self, job: Json, now: float) -> None:
         uid = job["metadata"]["uid"]
         checked = self._checked.get(uid, -CHECK_EVERY)
-        if now - self._read.setdefault(uid, now) >= REFRESH_EVERY:
+        if await self._is_abandoned(job):
+            why = RunExplanation(
+                reason="GateEnded", summary=f"run {job['metadata']['name']}: its gate has ended"
+            )
+            await self._end(job, why.reason, why.message)
+        elif now - self._read.setdefault(uid, now) >= REFRESH_EVERY:
             self._read[uid] = now
             await self._runtime.runs.refresh(job)
         elif needs_pods(job, self._clock.now()) and now - checked >= CHECK_EVERY:
             self._checked[uid] = now
             await self._check_pods(job)
+
+    async def _is_abandoned(self, job: Json) -> bool:
+        """Whether the run's gate has ended. The cluster is read again first: heartbeats may be late."""
+        runtime, metadata = self._runtime, job["metadata"]
+
+        def abandoned() -> bool:
+            cached = runtime.cache.clusters.get(cluster_uid(job))
+            return cached is not None and runtime.gates.abandoned_run(cached) == metadata["name"]
+
+        if ENDED_BECAUSE in metadata["annotations"] or not abandoned():
+            return False
+        await runtime.writes.refresh(runtime.cache.cluster(cluster_uid(job)))
+        return abandoned()
 
     async def _check_pods(self, job: Json) -> None:
         pods, events = await self._runtime.runs.read_pods_and_events(job)

@@ -7,39 +7,47 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import count
 from typing import TypeVar
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
-from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.api.names import GATE, GATE_ENDED, TRIGGER
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reading import find_cluster, list_clusters, list_restores
+from bao_backup.adapters.kubernetes.cache.reading import (
+    describe_run,
+    find_cluster,
+    list_clusters,
+    list_restores,
+)
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.adapters.kubernetes.job_outcome.reasons import REASONS
 from bao_backup.adapters.local.events import EventRow
 from bao_backup.cli.commands.manager.requested import RequestPrinter
 from bao_backup.cli.selection.manager import ManagerSelection
-from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import Attempt, BackupStatus
+from bao_backup.core.documents.status import Attempt
 from bao_backup.core.errors import storage as storage_errors  # noqa: F401 - once loaded, they are among the subclasses below
-from bao_backup.core.errors.base import DeadlineError, error_type_of
+from bao_backup.core.errors.base import error_type_of
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.kubernetes import (
     KubernetesDeniedError,
+    KubernetesError,
     KubernetesMissingError,
     KubernetesUnreachableError,
 )
 from bao_backup.core.run.request import (
+    WITH_GATE,
     RequestState,
     check_class,
     follow_request,
     request_for,
-    trigger_of_request,
 )
 
 T = TypeVar("T")
 
 WAIT_STEP = 1.0
+#: Seconds between the heartbeats of a gate, and for its last writes.
+HEARTBEAT_EVERY, GOODBYE_SECONDS = 2.0, 5.0
 
 
 def clusters(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedCluster]:
@@ -76,64 +84,113 @@ def events(manager: ManagerSelection, known: CachedCluster, most: int) -> list[E
 
 
 def trigger(
-    manager: ManagerSelection, cluster: str, kind: Trigger, printer: RequestPrinter, *, timeout: float | None
+    manager: ManagerSelection, cluster: str, printer: RequestPrinter, *, timeout: float | None
 ) -> int:
     """Request a backup by the annotation. With a timeout, wait for the end of the run.
 
     Returns the exit code: 0 without a timeout, else that of the run.
     """
-    namespace, _, name = cluster.rpartition("/")
-    place = (namespace or "default", name)
 
     async def ask(api: KubernetesApi) -> int:
         try:
-            request = await _request(api, place, kind)
+            request = _Request(api, await _find(api, cluster), printer)
         except KubernetesMissingError as error:
             hint = "kubectl get baoc -A lists all clusters"
             raise ConfigurationError(f"trigger {cluster}", "the cluster does not exist", hint=hint) from error
-        printer.requested(request, "the manager will start it")
-        return 0 if timeout is None else await _wait(api, place, request, timeout, printer)
+        await request.make("the manager will start it")
+        return 0 if timeout is None else await request.wait(timeout)
 
     return with_api(manager, ask)
 
 
-async def _request(api: KubernetesApi, place: tuple[str, str], kind: Trigger) -> str:
-    request = request_for(kind, datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"))
-    known = await find_cluster(api, *place)
-    await api.patch(known.kind, *place, {"metadata": {"annotations": {TRIGGER: request}}})
-    return request
+async def _find(api: KubernetesApi, cluster: str) -> CachedCluster:
+    namespace, _, name = cluster.rpartition("/")
+    return await find_cluster(api, namespace or "default", name)
 
 
-async def _wait(
-    api: KubernetesApi, place: tuple[str, str], request: str, seconds: float, printer: RequestPrinter
-) -> int:
-    end = time.monotonic() + seconds
-    run: Attempt | None = None
-    status = BackupStatus()
-    while time.monotonic() < end:
-        with suppress(KubernetesUnreachableError):  # the run continues anyway
-            known = await find_cluster(api, *place)
-            status = known.read_status()
-            state, run = follow_request(request, run, status, known.trigger)
-            if run is not None and state is RequestState.SUCCEEDED:
-                check_class(request, run.trigger)
-                return printer.succeeded(request, run.key)
-            if state is RequestState.FAILED:
-                reason = status.last_failure_reason
-                return printer.failed(request, reason, status.last_failure_message, exit_code_of(reason))
-            if state is RequestState.LOST:
-                lost, request, run = request, await _request(api, place, trigger_of_request(request)), None
-                printer.requested(request, f"other requests or runs have taken the place of {lost}")
-            if run is None:
-                printer.waiting(request, status.waiting)
-        await asyncio.sleep(WAIT_STEP)
-    waiting = status.waiting
-    why = f"; {waiting.reason}: {waiting.message}" if waiting else ""
-    if run is None and waiting is None:
-        why = "; no manager has started it: check that a manager runs"
-    raise DeadlineError(
-        f"wait for {request}", f"it was not done after {seconds:g} s{why}", hint="the run continues"
-    )
+class _Request:
+    """A request for a backup of this cluster. A gate keeps its request alive by a heartbeat."""
+
+    def __init__(self, api: KubernetesApi, cluster: CachedCluster, printer: RequestPrinter) -> None:
+        self._api = api
+        self._cluster = cluster
+        self._printer = printer
+        self._value = ""
+        self._run: Attempt | None = None
+        self._why = ""
+
+    async def make(self, then: str) -> None:
+        """Write a new request."""
+        value = request_for(self._printer.trigger, datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"))
+        self._value, self._run = value + (WITH_GATE if self._printer.is_gate else ""), None
+        await self._annotate({TRIGGER: self._value})
+        self._printer.requested(self._value, then)
+
+    async def wait(self, seconds: float) -> int:
+        """Wait for the end of its run, and return the exit code."""
+        heartbeat = asyncio.create_task(self._beat()) if self._printer.is_gate else None
+        end, code = time.monotonic() + seconds, None
+        try:
+            while time.monotonic() < end:
+                with suppress(KubernetesUnreachableError):  # the manager goes on anyway
+                    if (code := await self._follow()) is not None:
+                        return code
+                if heartbeat is not None and heartbeat.done():
+                    heartbeat.result()
+                await asyncio.sleep(WAIT_STEP)
+            raise self._printer.timed_out(self._value, seconds, self._why)
+        finally:
+            if heartbeat is not None:
+                heartbeat.cancel()
+                await asyncio.gather(heartbeat, return_exceptions=True)
+                await self._end_gate(answered=code is not None)
+
+    async def _follow(self) -> int | None:
+        """Read the status once. Returns the exit code if the run has ended."""
+        request, printer = self._value, self._printer
+        known = self._cluster = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
+        status = known.read_status()
+        state, run = follow_request(request, self._run, status, known.trigger)
+        self._run, waiting = run, status.waiting
+        self._why = f"{waiting.reason}: {waiting.message}" if waiting else ""
+        if run is not None and state is RequestState.SUCCEEDED:
+            check_class(request, run.trigger)
+            return printer.succeeded(request, run.key)
+        if state is RequestState.FAILED:
+            reason = status.last_failure_reason
+            return printer.failed(request, reason, status.last_failure_message, exit_code_of(reason))
+        if state is RequestState.LOST:
+            await self.make(f"other requests or runs have taken the place of {request}")
+        elif run is None:
+            self._why = self._why or "no manager has started it: check that a manager runs"
+            printer.waiting(request, waiting)
+        elif printer.is_gate:
+            self._why = await describe_run(self._api, known.namespace, run.name)
+            printer.running(request, run.name, self._why)
+        return None
+
+    async def _beat(self) -> None:
+        for number in count():
+            try:
+                await self._annotate({GATE: f"{self._value} {number}"})
+            except KubernetesError as error:
+                if not error.transient:
+                    raise
+            await asyncio.sleep(HEARTBEAT_EVERY)
+
+    async def _end_gate(self, *, answered: bool) -> None:
+        """Tell the manager at once. If that fails, it misses the heartbeat."""
+        with suppress(KubernetesError, TimeoutError):
+            async with asyncio.timeout(GOODBYE_SECONDS):
+                await self._annotate({GATE: None if answered else f"{self._value} {GATE_ENDED}"})
+                # A manager of an earlier release knows no gates.
+                known = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
+                if known.trigger == self._value:
+                    await self._annotate({TRIGGER: None}, resourceVersion=known.version)
+
+    async def _annotate(self, annotations: Json, **conditions: str) -> None:
+        cluster, change = self._cluster, {"metadata": {"annotations": annotations, **conditions}}
+        await self._api.patch(cluster.kind, cluster.namespace, cluster.name, change)
 
 
 def exit_code_of(reason: str) -> int:

@@ -6,8 +6,9 @@ from dataclasses import dataclass, field
 
 import click
 
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import WaitingSlot
-from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.terminal.output import print_json, print_message
 
 
@@ -17,7 +18,13 @@ class RequestPrinter:
 
     output: str
     waits: bool
+    trigger: Trigger
     _reasons: set[str] = field(default_factory=set)
+
+    @property
+    def is_gate(self) -> bool:
+        """Whether the command is a gate: then its request ends with it."""
+        return self.waits and self.trigger is Trigger.PRE_UPGRADE
 
     def requested(self, request: str, then: str) -> None:
         """The manager has the request."""
@@ -31,6 +38,21 @@ class RequestPrinter:
         if waiting is not None and waiting.reason not in self._reasons:
             self._reasons.add(waiting.reason)
             print_message(one_line(f"{request} waits: {waiting.reason}: {waiting.message}"))
+
+    def running(self, request: str, run: str, state: str) -> None:
+        """What the run of a gate does, once for each state."""
+        if self.is_gate and state not in self._reasons:
+            self._reasons.add(state)
+            print_message(one_line(f"{request} waits for the run {run}: {state}"))
+
+    def timed_out(self, request: str, seconds: float, why: str) -> DeadlineError:
+        """The error at the end of the wait. `why` may be empty."""
+        hint = "the request ends with this command: run it again before you upgrade"
+        return DeadlineError(
+            f"wait for {request}",
+            "; ".join(filter(None, (f"it was not done after {seconds:g} s", why))),
+            hint=hint if self.is_gate else "the run continues",
+        )
 
     def succeeded(self, request: str, key: str) -> int:
         """Its run has stored this backup. Returns the exit code."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.events import EventRow, Events
 from bao_backup.adapters.local.exclusive import manager_runs
 from bao_backup.adapters.local.requests import TriggerRequests
+from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name
 from bao_backup.cli.commands.manager.requested import RequestPrinter
 from bao_backup.cli.commands.manager.state import open_state
 from bao_backup.cli.selection.backups import class_option
@@ -22,7 +23,6 @@ from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.errors.base import DeadlineError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.request import check_class
@@ -67,12 +67,12 @@ def trigger_command(
 
     With --wait, the exit code is 0 only if a backup that began after this request is stored.
     """
-    printer = RequestPrinter(output, waits=wait)
+    printer = RequestPrinter(output, waits=wait, trigger=trigger)
     if manager is not None:
         there = load("bao_backup.cli.commands.manager.on_kubernetes")
-        code: int = there.trigger(manager, cluster, trigger, printer, timeout=timeout if wait else None)
+        code: int = there.trigger(manager, cluster, printer, timeout=timeout if wait else None)
         return code
-    with closing(open_state(state, Access.WRITE)) as database:
+    with closing(open_state(state, Access.WRITE)) as database, ExitStack() as gate:
         row = _find(database, cluster)
         if not manager_runs(state):
             raise ConfigurationError(
@@ -80,7 +80,7 @@ def trigger_command(
                 f"no manager runs with {state}",
                 hint="start bao-backup serve, or use bao-backup backup",
             )
-        request = TriggerRequests(database).ask(row.uid, trigger)
+        request = TriggerRequests(database).ask(row.uid, trigger, gate if printer.is_gate else None)
         if not request:
             raise ConfigurationError(f"trigger {cluster}", "the cluster's document was just removed")
         now = datetime.now(UTC).isoformat(timespec="seconds")
@@ -109,7 +109,7 @@ def _find(database: Database, cluster: str) -> ClusterRow:
 def _wait(database: Database, uid: str, request: str, timeout: float, printer: RequestPrinter) -> Result:
     """Wait for the run of this request, and return its result."""
     end = time.monotonic() + timeout
-    waiting = None
+    why = ""
     while time.monotonic() < end:
         row = TriggerRequests(database).get(uid, request)
         if row is None:
@@ -120,10 +120,12 @@ def _wait(database: Database, uid: str, request: str, timeout: float, printer: R
             return row.result
         cluster = Clusters(database).get(uid)
         waiting = cluster.status.waiting if cluster else None
+        why = f"{waiting.reason}: {waiting.message}" if waiting else ""
         if not row.run:
             printer.waiting(request, waiting)
+        elif printer.is_gate:
+            run = RunFolder(database.file.parent / "runs" / cluster_folder_name(uid) / row.run)
+            why = run.last_output(lines=1) or "it is starting"
+            printer.running(request, row.run, why)
         time.sleep(WAIT_STEP)
-    why = f"; {waiting.reason}: {waiting.message}" if waiting else ""
-    raise DeadlineError(
-        f"wait for {request}", f"it was not done after {timeout:g} s{why}", hint="the run continues"
-    )
+    raise printer.timed_out(request, timeout, why)

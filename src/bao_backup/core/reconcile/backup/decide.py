@@ -35,6 +35,7 @@ from bao_backup.core.reconcile.backup.observed import (
     Blocked,
     ClearTrigger,
     DeleteRun,
+    Gate,
     Observed,
     ProbeHealth,
     RunState,
@@ -52,6 +53,8 @@ from bao_backup.core.run.request import kind_of_trigger
 REQUEUE_AFTER = timedelta(seconds=60)
 #: How soon to see that a request was cleared, so that the same value may be requested again.
 AFTER_CLEARING = timedelta(seconds=1)
+#: How soon to see whether a silent gate has ended.
+AFTER_SILENCE = timedelta(seconds=5)
 
 
 def decide(observed: Observed, now: datetime) -> BackupDecision:
@@ -119,6 +122,8 @@ def _try_to_start(current: Round, due: DueRun) -> datetime | None:
     blocked, attempt = preflight(current.observed, due.trigger), current.status.attempt
     if attempt is not None and attempt.under_way:
         blocked = Blocked(reason="BackupRunning", message=f"the run {attempt.name} is not finished")
+    if blocked is None and current.observed.gate is Gate.SILENT and due.request == current.observed.trigger:
+        return current.now + AFTER_SILENCE  # its next heartbeat starts the run
     if blocked is None:
         _start(current, due)
         return None
@@ -174,11 +179,32 @@ def _start(current: Round, due: DueRun) -> None:
 
 
 def _settle_request(current: Round) -> None:
-    """Clear an accepted request; once it is cleared, the same value may be requested again."""
+    """Clear a request that is accepted, or whose gate has ended. Then its value may be requested again."""
+    observed = current.observed
     if current.status.accepted_trigger:
         current.change(accepted_trigger=accepted_requests(current))
-    if is_accepted(current, current.observed.trigger) and not current.observed.trigger_stays:
-        current.act(ClearTrigger(value=current.observed.trigger))
+    over = is_accepted(current, observed.trigger) or observed.gate is Gate.ENDED
+    if over and not observed.trigger_stays:
+        current.act(ClearTrigger(value=observed.trigger))
+    _end_withdrawn_wait(current)
+
+
+def _end_withdrawn_wait(current: Round) -> None:
+    """Take back what the status says of a request before an upgrade that has ended without a run."""
+    status = current.status
+    waiting, attempt, ready = status.waiting, status.attempt, status.condition("BackupReady")
+    if waiting is None or waiting.trigger is not Trigger.PRE_UPGRADE or requested_run(current) is not None:
+        return
+    if attempt is not None and (attempt.slot, attempt.trigger) == (waiting.slot, waiting.trigger):
+        return  # it was accepted, and its run waits to be created
+    current.change(waiting=None)
+    current.report("BackupRequestEnded", "nobody waits for the backup before an upgrade any more")
+    if ready is None or ready.reason != waiting.reason or current.document is None:
+        return
+    if status.consecutive_failures:
+        current.set_condition("BackupReady", "False", status.last_failure_reason, status.last_failure_message)
+    else:
+        current.set_condition("BackupReady", "Unknown", "Valid", "a request ended; there was no backup since")
 
 
 def _refuse_requests(current: Round) -> None:

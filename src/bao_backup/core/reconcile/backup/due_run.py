@@ -9,7 +9,7 @@ from bao_backup.core.catalog.names import run_name, short_id
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.reconcile.backup.observed import Observed
+from bao_backup.core.reconcile.backup.observed import Gate, Observed
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.request import trigger_of_request
 from bao_backup.core.schedule.cron import Schedule
@@ -74,9 +74,10 @@ def newest_slot(schedule: Schedule, status: BackupStatus, now: datetime) -> date
 
 
 def requested_run(current: Round) -> DueRun | None:
-    """The manual run that somebody requests, unless that request is accepted already."""
+    """The manual run that somebody requests, unless that request is accepted already or has ended."""
     observed = current.observed
-    request = next((each for each in _requests(current) if not is_accepted(current, each)), "")
+    ended = observed.trigger if observed.gate is Gate.ENDED else ""
+    request = next((r for r in _requests(current) if r != ended and not is_accepted(current, r)), "")
     if not request:
         return None
     moment = current.now.replace(microsecond=0)

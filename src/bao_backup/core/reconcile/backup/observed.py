@@ -24,6 +24,16 @@ class RunState(StrEnum):
     FINISHED = "Finished"
 
 
+class Gate(StrEnum):
+    """What is known of the gate of a request (`core.run.request`)."""
+
+    #: It waits right now, or the request has no gate.
+    WAITS = "Waits"
+    #: It gave no sign of life since the last decision.
+    SILENT = "Silent"
+    ENDED = "Ended"
+
+
 class Run(Value, frozen=True, kw_only=True):
     """One attempt to fill a slot, as its Job or child process shows it."""
 
@@ -91,6 +101,7 @@ class Observed(Value, frozen=True, kw_only=True):
     task_runs: tuple[Run, ...] = ()
     #: The value of a request for a manual run; empty when there is none.
     trigger: str = ""
+    gate: Gate = Gate.WAITS
     #: Whether the runtime cannot clear that request. It counts once, and only a new value asks again.
     trigger_stays: bool = False
     #: The request in the other group's annotation. It counts even while `trigger` stays.

@@ -1,0 +1,37 @@
+"""With `serve`, the request of a gate ends with the gate."""
+
+import subprocess
+
+import pytest
+from tests.managers.serving import ask, command, serving
+
+pytestmark = pytest.mark.servers
+
+GATE = ("--wait", "--class", "pre-upgrade", "bao")
+
+
+def kill_gate_at(site, words):
+    """Start a gate, and kill it when it has said these words."""
+    arguments = command("trigger", "--state", site.state, *GATE)
+    with subprocess.Popen(arguments, stderr=subprocess.PIPE, text=True) as gate:
+        said = any(words in line for line in gate.stderr)
+        gate.kill()
+    assert said
+
+
+def test_a_gate_that_has_ended_leaves_no_backup(site, server):
+    """The first is killed during its run, the second times out, and the third is killed before its run."""
+    site.configure(site.document())
+    with serving(site):
+        server.rate = 1
+        kill_gate_at(site, "streaming into")
+        assert site.until_settled().last_failure_reason == "Interrupted"
+        server.cluster.seal(server.node)
+        late = ask(site, "trigger", "--timeout", "1", *GATE)
+        assert (late.returncode, "the request ends with this command" in late.stderr) == (7, True)
+        site.until("the request's end", lambda: site.status().waiting is None)
+        kill_gate_at(site, "sealed")
+        site.until_event("BackupRequestEnded")
+        site.until("the request's end", lambda: site.status().waiting is None)
+    assert site.backups() == []
+    assert [event.reason for event in site.events()].count("BackupStarted") == 1
