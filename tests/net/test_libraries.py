@@ -1,0 +1,80 @@
+"""Libraries that connect by themselves, inside `guarded`."""
+
+import gzip
+import socket
+import threading
+from contextlib import contextmanager, suppress
+
+import apprise
+import pytest
+import requests
+from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpResponse, HttpServer
+
+from bao_backup.net.libraries import LARGEST_REPLY, guarded
+
+pytestmark = pytest.mark.filterwarnings("ignore:.imghdr. is deprecated")  # apprise imports it
+#: More than the limit and the buffers of the sockets together.
+ENDLESS = 64 << 20
+
+
+@contextmanager
+def flooding(start, line):
+    """The port of a server that repeats a line, and a list that gets how many bytes it could send."""
+    sent = []
+
+    def serve():
+        count = 0
+        with suppress(OSError), listener.accept()[0] as client:
+            client.sendall(start)
+            while count < ENDLESS:
+                count += client.send(line * 1000)
+        sent.append(count)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(60)
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        yield listener.getsockname()[1], sent
+        thread.join(60)
+
+
+@pytest.mark.parametrize(
+    ("url", "start", "line"),
+    [
+        ("json://127.0.0.1:{}", b"HTTP/1.1 200 OK\r\n\r\n", b"x" * 100),
+        ("json://127.0.0.1:{}", b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n", b"x" * 100),
+        ("mailto://127.0.0.1:{}?from=a@example.com&to=b@example.com", b"", b"220-" * 25 + b"\r\n"),
+    ],
+    ids=["http", "a negative chunk", "mail"],
+)
+def test_an_endless_reply_is_not_read(url, start, line):
+    """The notification fails, long before the server has sent all."""
+    with flooding(start, line) as (port, sent), guarded(60):
+        assert not apprise.Apprise.instantiate(url.format(port)).notify("text")
+    assert 0 < sent[0] < ENDLESS
+
+
+def test_a_reply_is_not_inflated():
+    """Nobody asks for compression, and a small answer stays small."""
+    packed = gzip.compress(bytes(4 * LARGEST_REPLY))
+    with HttpServer(lambda _: HttpResponse(200, packed, {"Content-Encoding": "gzip"})) as server:
+        with guarded(60) as outcomes:
+            assert requests.get(server.url, timeout=60).content == packed
+        assert len(requests.get(server.url, timeout=60).content) == 4 * LARGEST_REPLY
+    assert [each.status for each in outcomes] == [200]
+    assert server.requests[0].headers["accept-encoding"] == "identity"
+
+
+@pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "OTHER"])
+def test_whose_cas_count(variable, monkeypatch, tmp_path):
+    """Ours, and those of the library. `verify=no` in a URL still works."""
+    authority = Authority(tmp_path)
+    monkeypatch.setenv(variable, str(authority.ca_file))
+    with (
+        HttpServer(lambda _: HttpResponse(), context=authority.server_context("chat")) as server,
+        guarded(60),
+    ):
+        url = f"jsons://127.0.0.1:{server.port}"
+        assert apprise.Apprise.instantiate(url).notify("text") is (variable != "OTHER")
+        assert apprise.Apprise.instantiate(f"{url}?verify=no").notify("text")
