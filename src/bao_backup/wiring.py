@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from bao_backup.adapters.storage import expiries_of_credentials, login_in_words, open_store
 from bao_backup.adapters.system import SystemClock, read_secret_folder, require_credentials
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
@@ -29,6 +28,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.ports import Bao, Store
 from bao_backup.signals import acknowledge_interrupt
+from bao_backup.user_input import read_text
 
 if TYPE_CHECKING:  # only drills load them
     from bao_backup.core.drill.server_choice import Release
@@ -133,11 +133,7 @@ def read_trusted_keys(files: Sequence[Path]) -> tuple[TrustedKey, ...]:
 
     keys = []
     for file in files:
-        try:
-            pem = decode_text(file.read_bytes(), "replace")
-        except OSError as error:
-            why = (error.strerror or "failed").lower()
-            raise ConfigurationError(f"read the trusted key {file}", why) from error
+        pem = read_text(file, f"read the trusted key {file}")
         keys.append(TrustedKey(public_key=read_public_key(pem.strip(), str(file)).encoded))
     return tuple(keys)
 

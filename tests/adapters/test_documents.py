@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from bao_backup.adapters.documents import MOST_VALUES, read_documents
+from bao_backup.adapters.documents import read_documents
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 
 
@@ -70,7 +70,7 @@ def test_aliases_that_expand_are_counted_first(tmp_path: Path, text: str) -> Non
     """They are counted before any value is created."""
     file = tmp_path / "bomb.yaml"
     file.write_text(text)
-    with pytest.raises(ConfigurationError, match=f"more than {MOST_VALUES} values"):
+    with pytest.raises(ConfigurationError, match=r"alias .* 100,000 values"):
         read_documents(file)
 
 

@@ -246,7 +246,7 @@ def test_half_written(here: Site) -> None:
         (b"a: b: c", "not YAML"),
         (b"\x00\xff\xfe", "not UTF-8"),
         (b"- 1\n- 2\n", "not a mapping"),
-        (b"a: " + b"[" * 5000 + b"]" * 5000, "not YAML"),
+        (b"a: " + b"[" * 5000 + b"]" * 5000, "nested too deeply"),
         (b"a: &a {b: *a}", "JSON does not support"),
         (b"a: !!binary aGk=", "JSON does not support"),
         (b"{1: one, two: 2}", "JSON does not support"),

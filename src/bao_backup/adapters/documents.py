@@ -14,22 +14,21 @@ from typing import Any, NamedTuple, TextIO
 
 import yaml
 
-from bao_backup.core.decoding import decode_text, name_look_alike
+from bao_backup.core.decoding import LimitError, name_look_alike
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.groups import GROUPS
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
+from bao_backup.user_input import DOCUMENTS, load_json, load_yaml, read_text
 
 ENDINGS = (".yaml", ".yml", ".json")
-#: The size limit of a file, in bytes. A document has a few kilobytes.
-LARGEST_FILE = 8 * 1024 * 1024
 #: Stands for the standard input.
 STANDARD_INPUT = Path("-")
 _MERGE = "tag:yaml.org,2002:merge"
 _INT = "tag:yaml.org,2002:int"
 #: Parts with fields of Kubernetes, where octal is meant: the mode of a volume.
 _OF_KUBERNETES = ("jobTemplate", "status")
-#: Values in one YAML document, each counted as often as aliases repeat it.
-MOST_VALUES = 100_000
+#: How many lines are searched for the cause of an error that has no line.
+_SEARCHED_LINES = 1000
 #: For the head of each file of documents that this program writes.
 SCHEMA_COMMENT = """\
 # docs/reference/fields.md explains every field. Editors complete them after
@@ -104,24 +103,14 @@ def read_documents(path: Path) -> list[Document]:
     Raises ConfigurationError when the file is not readable or not YAML.
     """
     doing = f"read {path}"
+    text = _standard_input(sys.stdin) if path == STANDARD_INPUT else _text_of(path, doing)
     try:
-        data = _standard_input(sys.stdin) if path == STANDARD_INPUT else _content_of(path)
-        if len(data) > LARGEST_FILE:
-            raise ConfigurationError(doing, f"it is larger than {LARGEST_FILE} bytes")
-        text = decode_text(data)
         # YAML refuses an escaped emoji, which JSON writes as two halves.
-        loaded = [_load_json(text)] if path.suffix == ".json" else list(yaml.load_all(text, Loader=_Loader))
-    except OSError as error:
-        raise ConfigurationError(doing, error.strerror or "unreadable") from error
-    except UnicodeDecodeError as error:
-        line = error.object.count(b"\n", 0, error.start) + 1
+        loaded = [_load_json(text)] if path.suffix == ".json" else load_yaml(text, _Loader)
+    except LimitError as error:
         raise ConfigurationError(
-            doing, f"it is not UTF-8 text (line {line})", hint="save it as UTF-8"
-        ) from None
-    except _ManyValuesError as error:
-        raise ConfigurationError(doing, f"its aliases stand for more than {MOST_VALUES} values") from error
-    except RecursionError as error:
-        raise ConfigurationError(doing, "it is nested too deeply") from error
+            doing, str(error), hint="check that it is the right file, or split it"
+        ) from error
     except json.JSONDecodeError as error:
         where = f"line {error.lineno}, column {error.colno}"
         raise ConfigurationError(
@@ -146,10 +135,10 @@ def _unpack(document: Document) -> list[Document]:
     doing = f"read {document.source}"
     content: object = document.content
     if not isinstance(content, dict):
-        hint = _advice(document.text, *range(document.text.count("\n") + 1))
+        hint = _advice(document.text, *range(_SEARCHED_LINES))
         raise ConfigurationError(doing, "a document in it is not a mapping of names to values", hint=hint)
     _check_json_values(content, doing)
-    if not (str(content.get("kind")).endswith("List") and isinstance(content.get("items"), list)):
+    if not _is_list_of_objects(content):
         return [document]
     return [
         each
@@ -158,9 +147,18 @@ def _unpack(document: Document) -> list[Document]:
     ]
 
 
+def _is_list_of_objects(content: dict[str, Any]) -> bool:
+    """Other programs have kinds such as `AllowList`, whose items are no objects of Kubernetes."""
+    kind, items = str(content.get("kind")), content.get("items")
+    if not (kind.endswith("List") and isinstance(items, list)):
+        return False
+    is_ours = kind in {"List", f"{CLUSTER_KIND}List"}
+    return is_ours or all(isinstance(item, dict) and "kind" in item for item in items)
+
+
 def _advice(text: str, *numbers: int) -> str | None:
     """The usual cause of a syntax error in these lines, counted from 0, or in the line before."""
-    lines = text.split("\n")
+    lines = text.split("\n", max(numbers, default=0) + 1)
     for number in (*reversed(numbers), *(each - 1 for each in numbers)):
         line = lines[number] if 0 <= number < len(lines) else ""
         if name := name_look_alike(line.partition(" #")[0]):
@@ -200,16 +198,14 @@ def _compose(text: str) -> list[yaml.Node]:
         return []
 
 
-def _content_of(path: Path) -> bytes:
-    """The file's bytes, and one too many if it is too large."""
-    with path.open("rb") as file:
-        return file.read(LARGEST_FILE + 1)
+def _text_of(file: Path | None, doing: str) -> str:
+    return read_text(file, doing, limit=DOCUMENTS, strict=True)
 
 
 @functools.cache
-def _standard_input(stream: TextIO) -> bytes:
+def _standard_input(_stream: TextIO) -> str:
     """Read the standard input once: a command may need its documents twice."""
-    return stream.buffer.read(LARGEST_FILE + 1)
+    return _text_of(None, f"read {STANDARD_INPUT}")
 
 
 def _check_json_values(content: dict[Any, Any], doing: str) -> None:
@@ -230,7 +226,7 @@ def _load_json(text: str) -> Any:
             raise json.JSONDecodeError(_twice(twice), text, text.rindex(f'"{twice}"'))
         return dict(pairs)
 
-    return json.loads(text, object_pairs_hook=mapping) if text.strip() else None
+    return load_json(text, mapping) if text.strip() else None
 
 
 def _twice(name: object) -> str:
@@ -261,10 +257,6 @@ def _where(error: yaml.YAMLError) -> str:
     return f"{problem} (line {mark.line + 1}, column {mark.column + 1})" if mark else str(problem)
 
 
-class _ManyValuesError(Exception):
-    """A few lines of aliases can stand for more than the memory holds."""
-
-
 class _Loader(yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader):  # type: ignore[misc]
     """Keeps times as text, like JSON, and refuses a name that occurs twice in a mapping."""
 
@@ -277,23 +269,6 @@ class _Loader(yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader):  
                 names.add(key.value)
         mapping: dict[Any, Any] = super().construct_mapping(node, deep)
         return mapping
-
-    def construct_document(self, node: yaml.Node) -> Any:
-        if _values_of(node, {}) > MOST_VALUES:
-            raise _ManyValuesError
-        return super().construct_document(node)
-
-
-def _values_of(node: yaml.Node, counted: dict[int, int]) -> int:
-    """The number of values in a node. The values of an alias count each time that it is used."""
-    if id(node) in counted:
-        return counted[id(node)]
-    counted[id(node)] = 1  # also for a node that contains itself, which is refused later
-    if isinstance(node, yaml.MappingNode):
-        counted[id(node)] += sum(_values_of(each, counted) for pair in node.value for each in pair)
-    elif isinstance(node, yaml.SequenceNode):
-        counted[id(node)] += sum(_values_of(each, counted) for each in node.value)
-    return counted[id(node)]
 
 
 _Loader.yaml_implicit_resolvers = {

@@ -10,13 +10,11 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.credential_files import parse_credentials
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS, find_credentials
+from bao_backup.user_input import read_text
 
-#: A credential is small; a service account's key has a few kilobytes.
-LARGEST_SECRET = 1024 * 1024
 #: mallopt's parameters (malloc.h of glibc).
 M_MMAP_THRESHOLD = -3
 M_TRIM_THRESHOLD = -1
@@ -43,30 +41,22 @@ def read_secret_folder(folder: str) -> Mapping[str, str]:
     doing = f"read the credentials in {folder}"
     if os.path.exists(path) and not os.path.isdir(path):
         return _read_credentials_file(path, doing)
-    values: dict[str, str] = {}
     try:
-        for name in sorted(KNOWN_CREDENTIALS & {file.name for file in path.iterdir()}):
-            file = path / name
-            if file.stat().st_size > LARGEST_SECRET:
-                raise ConfigurationError(doing, f"{name} is too large to be one")
-            values[name] = decode_text(file.read_bytes())
+        names = sorted(KNOWN_CREDENTIALS & {file.name for file in path.iterdir()})
     except OSError as error:
         raise ConfigurationError(
             doing,
             (error.strerror or "unreadable").lower(),
             hint="create it with a file for each key, as accessKeyId and secretAccessKey",
         ) from error
-    except UnicodeDecodeError:
-        raise ConfigurationError(doing, f"{name} is not text") from None  # the cause holds the credential
-    return values
+    return {name: read_text(path / name, f"read {name} in {folder}", strict=True) for name in names}
 
 
 def _read_credentials_file(path: Path, doing: str) -> Mapping[str, str]:
     if not os.path.isfile(path):
         why = "it is no regular file, and credentials are read again while they are in use"
         raise ConfigurationError(doing, why, hint="name a file or a folder, or set the variables")
-    text = decode_text(read_secret_file(path, "credentials"), "replace")
-    values = parse_credentials(text, os.environ.get("AWS_PROFILE", "").strip(), doing)
+    values = parse_credentials(read_text(path, doing), os.environ.get("AWS_PROFILE", "").strip(), doing)
     # Without keys, the machine's identity would be used silently.
     if not find_credentials(values).keys() - {"region", "caCert"}:
         hint = "write lines such as AWS_ACCESS_KEY_ID=..., or give an AWS credentials file with keys"
@@ -111,15 +101,3 @@ def keep_memory_private() -> None:
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is not None:
         prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
-
-
-def read_secret_file(path: Path, what: str) -> bytes:
-    """The bytes of a file with keys. Raises ConfigurationError, which names the file, but not its content."""
-    doing = f"read the {what} in {path}"
-    try:
-        if path.stat().st_size > LARGEST_SECRET:
-            raise ConfigurationError(doing, "it is too large to be one")
-        return path.read_bytes()
-    except OSError as error:
-        why = (error.strerror or "unreadable").lower()
-        raise ConfigurationError(doing, why, hint="name a file that you may read") from error

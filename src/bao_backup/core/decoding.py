@@ -1,10 +1,19 @@
-"""Decodes the files that people give: as editors, shells and terminals save them."""
+"""Decodes the files that people give, as editors, shells and terminals save them, and limits their shape."""
 
 from __future__ import annotations
 
 import codecs
 import re
 import unicodedata
+from enum import StrEnum
+from typing import TypeVar
+
+T = TypeVar("T")
+
+#: The limits of JSON, YAML and TOML. A cluster as kubectl prints it has 10 levels and some 300 values.
+DEEPEST = 100
+WIDEST = 100_000
+MOST_VALUES = 5_000_000
 
 #: UTF-32 comes first: its little-endian mark begins with that of UTF-16.
 _MARKS = (
@@ -23,6 +32,36 @@ _MARK = re.compile("^\ufeff+", re.MULTILINE)
 _SCRIPT = re.compile(r"\AScript started on .*|^Script done on .*\n?\Z", re.MULTILINE)
 #: Spaces and quotes that web pages and word processors put in the place of the plain ones.
 _LOOK_ALIKE = re.compile("[\u00a0\u00ad\u2000-\u200f\u2018\u2019\u201c-\u201e\u202f\u2060\u3000\ufeff]")
+
+
+class Limit(StrEnum):
+    """A limit, in the words of its refusal."""
+
+    DEPTH = f"it is nested too deeply: the limit is {DEEPEST} levels"
+    WIDTH = f"it is too large: the limit is {WIDEST:,} entries in one list or mapping"
+    ALIAS = f"an alias in it is too large: the limit is {WIDEST:,} values"
+    VALUES = f"it is too large: the limit is {MOST_VALUES:,} values"
+
+
+class LimitError(Exception):
+    """A text exceeds a `Limit`, which is this error's text."""
+
+
+def check_shape(value: T) -> T:
+    """Return a decoded value. Raises LimitError if it is too deep or too wide."""
+    level: list[object] = [value]
+    for _ in range(DEEPEST + 1):
+        parts = [
+            each.values() if isinstance(each, dict) else each
+            for each in level
+            if isinstance(each, dict | list)
+        ]
+        if not parts:
+            return value
+        if max(map(len, parts)) > WIDEST:
+            raise LimitError(Limit.WIDTH)
+        level = [each for part in parts for each in part]
+    raise LimitError(Limit.DEPTH)
 
 
 def decode_text(raw: bytes, errors: str = "strict") -> str:

@@ -52,5 +52,5 @@ def decode_settings(variable: str, text: str, kind: type[S]) -> S:
             )
             raise ConfigurationError(doing, why, hint=_HINT)
         return msgspec.json.decode(envelope.settings, type=kind)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, RecursionError) as error:
         raise ConfigurationError(doing, one_line(f"{variable}: {error}"), hint=_HINT) from error

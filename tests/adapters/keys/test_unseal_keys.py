@@ -38,6 +38,12 @@ KEPT = {
     "script": f"#!/bin/sh\nset -e\nbao operator unseal {A}\nbao operator unseal {B}\nbao operator unseal {C}",
     "markdown": f"```\n1. {A}\n- `{B}`\n| carol | {C} |\n```\n",
     "pasted YAML": f"```yaml\nunseal_keys_b64:\u00a0\n- {A}\n- {B}\n- {C}\n```\n",
+    "title": f"Production\n{A}\n{B}\n{C}",
+    "title with digits": f"K8sProdEuWest1\n\n{A}\n{B}\n{C}\n2026-01-02",
+    "long title": f"ProductionClusterUnsealKeys\nhttps://wiki.example/teams/platform/openbao/keys\n{A}\n{B}\n{C}",
+    "table": f"holder,key\nAnna,{A}\nBen,{B}\nCleo,{C}",
+    "holders above": f"AnnaMcDonaldSmith\n{A}\nben@example.com\n{B}\nJos\u00e9\n{C}",
+    "holders after labels": f"Key 1: Anna\n{A}\nKey 2: Ben\n\n{B}\nKey 3: Cleo Doe\n{C}",
     "commas": f"{A},{B}, {C}",
     "hex in groups": "\n".join(key.hex(" ", 3) for key in KEYS),
     "decrypted in a loop": "".join(HEX),
@@ -93,6 +99,8 @@ REFUSED = [
     (f"Initial Root Token: {TOKEN}", "there is none"),
     # Deeper than the limit that the client of Kubernetes sets, in case its tests ran before.
     ('{"a":' * 13_000 + "1" + "}" * 13_000, "too deeply"),
+    ("kind: Secret\ndata: " + "[" * 100_000, "too deeply: the limit is 100 levels"),
+    (f"{A}\n" * 1001, "limit is 1,000 keys"),
 ]
 
 

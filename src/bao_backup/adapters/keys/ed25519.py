@@ -11,8 +11,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.user_input import read_text
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric import ed25519
@@ -102,10 +102,9 @@ def read_signing_key(file: Path) -> Ed25519SigningKey:
     from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415
 
     doing = f"read the signing key {file}"
+    pem = read_text(file, doing)
     try:
-        key = load_pem_private_key(decode_text(file.read_bytes(), "replace").encode(), password=None)
-    except OSError as error:
-        raise ConfigurationError(doing, (error.strerror or "failed").lower()) from error
+        key = load_pem_private_key(pem.encode(), password=None)
     except (ValueError, TypeError, UnsupportedAlgorithm):  # their text may quote the key
         raise ConfigurationError(doing, _EXPECTED_PRIVATE) from None
     if not isinstance(key, ed25519.Ed25519PrivateKey):

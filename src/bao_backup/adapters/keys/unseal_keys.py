@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from bao_backup.core.barrier.key_files import find_shares
 from bao_backup.core.errors.keys import KeysUnusableError
+from bao_backup.user_input import load_yaml
 
 
 def read_shares(source: bytes | Mapping[str, bytes], *, recovery: bool = False) -> tuple[bytes, ...]:
@@ -30,11 +31,9 @@ def _load_yaml(text: str) -> list[object]:
     import yaml  # noqa: PLC0415 - most keys are not in YAML
 
     try:
-        if not any(isinstance(event, yaml.AliasEvent) for event in yaml.parse(text, yaml.BaseLoader)):
-            return list(yaml.load_all(text, yaml.BaseLoader))
+        return load_yaml(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader))
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
-        raise ValueError(
-            f"line {mark.line + 1}" if mark else "a control character"
-        ) from None  # the cause quotes a line
-    raise ValueError("aliases may stand for more than the memory holds")
+        # libyaml ends the last line itself.
+        where = f"line {min(mark.line, text.count(chr(10))) + 1}" if mark else "a control character"
+        raise ValueError(where) from None  # the cause quotes a line

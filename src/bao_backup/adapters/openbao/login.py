@@ -12,13 +12,11 @@ from urllib.parse import quote
 
 from bao_backup.adapters.openbao.calls import Reply
 from bao_backup.adapters.openbao.refusals import read_refusal
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
+from bao_backup.user_input import read_text
 
-#: The size limit of a credential file, in bytes.
-_CREDENTIAL_LIMIT = 1 << 16
 #: The prefixes of tokens. A secret id with such a prefix is still wrapped.
 _TOKEN_PREFIXES = ("s.", "b.", "hvs.", "hvb.")
 #: How long a token helper may take, in seconds. Some ask the person.
@@ -177,13 +175,7 @@ def _advise(reply: Reply, sent: LoginCall) -> str | None:
 
 def _read(server: ServerAccess, path: Path, what: str) -> str:
     doing, hint = f"read {what} from {path}", f"create the file, readable, or {_correct(server)}"
-    try:
-        with path.open("rb") as file:
-            content = decode_text(file.read(_CREDENTIAL_LIMIT)).strip()
-    except UnicodeDecodeError:
-        raise LoginError(doing, "it is not text", hint=hint) from None  # the cause would quote the credential
-    except OSError as error:
-        raise LoginError(doing, (error.strerror or "it cannot be read").lower(), hint=hint) from error
+    content = read_text(path, doing, hint=hint, kind=LoginError, strict=True).strip()
     if not content:
         raise LoginError(doing, "it is empty", hint=hint)
     return content

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -14,18 +13,18 @@ import yaml
 
 from bao_backup.adapters.documents import SCHEMA_COMMENT, find_node, read_documents
 from bao_backup.adapters.new_file import check_new_file, new_file
-from bao_backup.adapters.system import read_secret_file
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.convert.conversion import Conversion, SecretValue
 from bao_backup.core.convert.formats import convert
 from bao_backup.core.convert.settings import DOING
-from bao_backup.core.decoding import decode_text
+from bao_backup.core.decoding import LimitError
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import check_address
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.terminal.output import print_message, write_out
+from bao_backup.user_input import load_toml, read_text
 
 EPILOG = """\b
 Examples:
@@ -113,12 +112,13 @@ def _marked_documents(conversion: Conversion) -> str:
 def _read(configuration: Path) -> Mapping[str, Any]:
     """The decoded configuration, in JSON, YAML or TOML. Raises ConfigurationError."""
     if configuration.suffix == ".toml":
+        doing = f"read {configuration}"
         try:
-            return tomllib.loads(decode_text(configuration.read_bytes()))
-        except OSError as error:
-            raise ConfigurationError(f"read {configuration}", (error.strerror or "failed").lower()) from error
+            return load_toml(read_text(configuration, doing, strict=True))
+        except LimitError as error:
+            raise ConfigurationError(doing, str(error), hint="check that it is the right file") from error
         except ValueError as error:
-            raise ConfigurationError(f"read {configuration}", "it is not TOML") from error
+            raise ConfigurationError(doing, "it is not TOML") from error
     documents = read_documents(configuration)
     if len(documents) != 1:
         why = f"expected one configuration in {configuration}, and there are {len(documents)}"
@@ -148,7 +148,7 @@ def _find(value: SecretValue, old: Path) -> tuple[str, str]:
     if value.file:
         path = old / value.file
         try:
-            return decode_text(read_secret_file(path, "secret"), "replace"), f"{path} is empty"
+            return read_text(path, f"read the secret in {path}"), f"{path} is empty"
         except BaoBackupError as error:
             return "", f"write the content of {path} into it ({error.why})"
     return value.text, f"write {value.source or 'the secret'} into it"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 
 import click
 
@@ -14,6 +13,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.executor.keys.files import read_key_files
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import output_option, print_result, quiet_option
 from bao_backup.terminal.progress import reporter_for
@@ -51,7 +51,7 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
     settings = ServerAccess(connection=require_connection(server, os.environ), auth=auth)
     typed = is_terminal()
-    given = [] if typed else list(read_shares(sys.stdin.buffer.read(), recovery=True))
+    given = [] if typed else list(read_shares(read_key_files(None), recovery=True))
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
 
         def ask_share(number: int, required: int) -> bytes:

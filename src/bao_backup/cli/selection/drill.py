@@ -10,10 +10,8 @@ from typing import Any
 
 import click
 
-from bao_backup.adapters.system import read_secret_file
 from bao_backup.cli.selection.keys import keys_options
 from bao_backup.cli.selection.snapshot import NamedSnapshot
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.upkeep import (
     KMS_ENDPOINT,
     KMS_KEY,
@@ -28,6 +26,7 @@ from bao_backup.core.drill.canary import parse_canary
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.tasks.drill import DrillOrder
 from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.user_input import read_text
 
 server_binary_option = click.option(
     "--server-binary",
@@ -73,7 +72,7 @@ def keys_of_secret(folder: str) -> KeySource | None:
 
     def text(name: str) -> str | None:
         found = file(name)
-        return decode_text(read_secret_file(found, name), "replace").strip() if found else None
+        return read_text(found, f"read the {name} in {found}").strip() if found else None
 
     if static_key := file(STATIC_KEY):
         return KeySource(static_key=(static_key,))

@@ -10,14 +10,14 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.user_input import read_text
 
 #: Where the file is by default, below the home directory: OpenBao's, then Vault's.
 FILES = (".bao", ".vault")
 _VARIABLES = ("BAO_CONFIG_PATH", "VAULT_CONFIG_PATH")
-_COMMENT = re.compile(r"^\s*/\*.*?\*/", re.MULTILINE | re.DOTALL)
-_SETTING = re.compile(r'^[\s{]*"?token_helper"?\s*[=:]?\s*(.*)', re.MULTILINE)
+_COMMENT = re.compile(r"^[ \t]*/\*.*?\*/", re.MULTILINE | re.DOTALL)
+_SETTING = re.compile(r'^[ \t{]*"?token_helper"?\s*[=:]?\s*(.*)', re.MULTILINE)
 
 
 def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, str]:
@@ -38,17 +38,13 @@ def _read_helper(file: Path) -> str:
     doing = f"read the token helper from {file}"
     if not file.is_file():
         return ""
-    try:
-        text = decode_text(file.read_bytes(), "replace")
-    except OSError as error:
-        raise ConfigurationError(doing, (error.strerror or "it cannot be read").lower()) from error
-    found = _SETTING.search(_COMMENT.sub("", text))
+    found = _SETTING.search(_COMMENT.sub("", read_text(file, doing)))
     if found is None:
         return ""
     try:
         # Both languages write such texts alike.
         helper, _ = json.JSONDecoder().raw_decode(found[1])
-    except ValueError:
+    except (ValueError, RecursionError):
         helper = None
     if not isinstance(helper, str):
         raise ConfigurationError(doing, "it names no program", hint='write: token_helper = "/PATH"')

@@ -9,18 +9,21 @@ import json
 import re
 from base64 import b64decode
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import NamedTuple
 
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE
-from bao_backup.core.barrier.key_texts import decode_key_text
+from bao_backup.core.barrier.key_texts import decode_key_text, resembles_key
 from bao_backup.core.barrier.key_wrappings import Wrapping, wrapping_of_file, wrapping_of_word
-from bao_backup.core.decoding import decode_text
+from bao_backup.core.decoding import Limit, LimitError, check_shape, decode_text
 from bao_backup.core.errors.keys import KeysUnusableError
 
 #: Returns the documents of a YAML text, with every scalar as text. Its ValueError quotes nothing.
 LoadYaml = Callable[[str], list[object]]
 
 _READ = "read the unseal keys"
+#: A seal has at most 255 shares, and a file may hold those of several seals.
+MOST_KEYS = 1000
 #: The lists of `operator init`, `rekey` and `rotate-keys`, and of their API. Each has all keys.
 _UNSEAL_LISTS = ("unseal_keys_b64", "keys_base64", "unseal_keys_hex", "keys")
 _RECOVERY_LISTS = ("recovery_keys_b64", "recovery_keys_base64", "recovery_keys_hex", "recovery_keys")
@@ -62,9 +65,13 @@ def find_shares(
     With `recovery`, recovery keys count where there are no unseal keys.
     """
     try:
-        found = list(_in_value(source, "", load_yaml))
-    except RecursionError:
-        raise KeysUnusableError(_READ, "it is nested too deeply", hint=_MALFORMED.hint) from None
+        found = list(islice(_in_value(source, "", load_yaml), MOST_KEYS + 1))
+    except (RecursionError, LimitError) as error:
+        why = str(error) if isinstance(error, LimitError) else Limit.DEPTH
+        raise KeysUnusableError(_READ, why, hint=_MALFORMED.hint) from None
+    if len(found) > MOST_KEYS:
+        why = f"it is too large: the limit is {MOST_KEYS:,} keys"
+        raise KeysUnusableError(_READ, why, hint="check that it is the right file")
     wanted = [each for each in found if not each.recovery]
     if found and not wanted and not recovery:
         why = "these are recovery keys, which cannot open a backup: the cluster has an automatic seal"
@@ -184,7 +191,7 @@ def _json_documents(text: str) -> Iterator[object]:
     end = 0
     while start := _JSON.search(text, end):
         document, end = json.JSONDecoder().raw_decode(text, start.end() - len(start[0].lstrip()))
-        yield document
+        yield check_shape(document)
 
 
 def _in_lines(text: str, name: str) -> list[_Found]:
@@ -201,7 +208,7 @@ def _in_lines(text: str, name: str) -> list[_Found]:
         for number, line in enumerate(lines, 1)
         # The commands print sentences around the keys, and a recorded session has the former keys.
         if not is_printed or _PRINTED.search(line) or decode_key_text(line)
-        for key in _in_line(line) or ([_MALFORMED] if _promises_key(line, name) else [])
+        for key in _in_line(line) or ([_MALFORMED] if _promises_key(lines, number - 1, name) else [])
     ]
 
 
@@ -214,16 +221,20 @@ def _in_line(line: str) -> list[bytes | Wrapping]:
             found.append(known)
         elif not _HEX_SHARE.sub("", word):
             found += [bytes.fromhex(each) for each in _HEX_SHARE.findall(word)]
-        else:
+        elif resembles_key(word):
             found.append(_MALFORMED)
     # A fingerprint stands before a PGP-encrypted key.
     wrapped = [each for each in found if isinstance(each, Wrapping) and each is not _MALFORMED]
     return [*wrapped] or found
 
 
-def _promises_key(line: str, name: str) -> bool:
-    """Whether a line has the label of a key and a value, or is one word in a file of keys."""
+def _promises_key(lines: list[str], index: int, name: str) -> bool:
+    """Whether a line without a key has the label of one and a value, or is a part of one."""
+    line = lines[index]
     label = _NUMBERED.search(line)
-    if label and line[label.end() :].strip():
-        return True
-    return not name and re.fullmatch(r"(?=.*\w)[^\s:=\[`]+", line) is not None and not _TOKEN.search(line)
+    if label and (value := line[label.end() :].strip()):
+        # "Key 1: Anna" above a key names its holder.
+        below = next(filter(None, lines[index + 1 : index + 3]), "")
+        return not (value[0].isalpha() and not resembles_key(value) and decode_key_text(below))
+    is_title = index == 0 and any(lines[1:])
+    return not name and not is_title and resembles_key(line)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
+from bao_backup.core.assignments import Assignment, UnclearLineError, read_assignments
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS
 
@@ -15,15 +16,12 @@ from bao_backup.core.storage.settings import KNOWN_CREDENTIALS
 NAMES_ENDPOINT = "the file's endpoint"
 
 _FORMS = "give lines of NAME=VALUE, an AWS credentials file, or a folder with a file for each credential"
-#: As for sh, cmd and PowerShell.
-_ASSIGNMENT = re.compile(r"(?:(?:export|set)\s+|\$env:)?([\w.-]+)\s*=\s*(.*)", re.IGNORECASE)
 _SECTION = re.compile(r"\[\s*(?:profile\s+)?([^\]]+?)\s*\](?:\s*[#;].*)?")
-_QUOTED = re.compile(r"""(["'])(.*)\1;?(?:\s+#.*)?""")
 _ENDPOINTS = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "ENDPOINT_URL")
 _NAMES = {name.upper(): name for name in KNOWN_CREDENTIALS} | dict.fromkeys(_ENDPOINTS, NAMES_ENDPOINT)
 
-#: The number of a line, a name, and the text after its equals sign.
-_Line = tuple[int, str, str]
+#: The number of a line, and what it assigns.
+_Line = tuple[int, Assignment]
 
 
 def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
@@ -46,17 +44,28 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
         if header := _SECTION.fullmatch(line):
             section = header[1]
             sections.setdefault(section, [])
-        elif found := _ASSIGNMENT.fullmatch(line):
-            sections.setdefault(section, []).append((number, found[1], found[2]))
-        elif not line.startswith(("#", ";")) and any(name in line.upper() for name in _NAMES):
-            raise ConfigurationError(doing, f"line {number} is not NAME=VALUE", hint=_FORMS)
+        elif not line.startswith(("#", ";")):
+            found = _assignments(line, number, doing, in_profile=bool(section))
+            if found:
+                sections.setdefault(section, []).extend((number, each) for each in found)
     if set(sections) <= {""}:
         return _values_of(sections.get("", ()), doing)
     lines = sections[_choose(profile, [name for name in sections if name], doing)]
-    if any(name == "role_arn" for _, name, _ in lines):
+    if any(each.name == "role_arn" for _, each in lines):
         hint = "leave --credentials out, and name the profile in AWS_PROFILE"
         raise ConfigurationError(doing, "the profile assumes a role, and only keys are read here", hint=hint)
     return _values_of([*sections.get("", ()), *lines], doing)
+
+
+def _assignments(line: str, number: int, doing: str, *, in_profile: bool) -> list[Assignment]:
+    """What a line assigns. One that is not understood is an error only if it names a credential."""
+    try:
+        return read_assignments(line, in_profile=in_profile)
+    except UnclearLineError as error:
+        if not any(name in line.upper() for name in _NAMES):
+            return []
+        hint = f"put the value in single quotes, on one line; {_FORMS}"
+        raise ConfigurationError(doing, str(error).format(line=f"line {number}"), hint=hint) from None
 
 
 def _choose(profile: str, names: list[str], doing: str) -> str:
@@ -69,19 +78,14 @@ def _choose(profile: str, names: list[str], doing: str) -> str:
 
 def _values_of(lines: Iterable[_Line], doing: str) -> dict[str, str]:
     values: dict[str, str] = {}
-    for number, written, text in lines:
+    for number, (written, value, refers) in lines:
         name = _NAMES.get(written.upper())
         if name is None:
             continue
-        quoted = _QUOTED.fullmatch(text)
-        value = quoted[2] if quoted else re.sub(r"(?:^|\s)#.*", "", text).strip()
         if name == NAMES_ENDPOINT:
             values[name] = values.get(name) or value
             continue
-        if not quoted and value.startswith(("'", '"')):
-            hint = "write the value on one line, or give a folder with a file for each credential"
-            raise ConfigurationError(doing, f"the quote in line {number} is not closed", hint=hint)
-        if not text.startswith("'") and re.search(r"^[$`]|\$[({]", value):
+        if refers:
             why = f"{written} in line {number} refers to a variable or a command"
             raise ConfigurationError(
                 doing, why, hint="write the value itself, or load the file in your shell"

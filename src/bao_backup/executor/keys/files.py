@@ -6,29 +6,31 @@ import os
 import re
 from pathlib import Path
 
-from bao_backup.adapters.system import read_secret_file
 from bao_backup.core.barrier.key_texts import decode_key_text
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import KeysUnusableError
+from bao_backup.user_input import read_bytes
 
 
-def read_key_files(path: Path) -> bytes | dict[str, bytes]:
+def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
     """The bytes of a file with unseal keys, or those of a folder's files by name.
 
-    Raises ConfigurationError.
+    None is the standard input. Raises ConfigurationError.
     """
     what = "unseal keys"
+    if path is None:
+        return read_bytes(None, f"read the {what} from the standard input")
     if not os.path.exists(path) and any(decode_key_text(word) for word in re.split(r"[,\s]", str(path))):
         # The error of a missing file would show its name.
         why = "a key stands in the place of the file's name"
         hint = "name a file, or - to be asked; remove the key from your shell's history"
         raise KeysUnusableError(f"read the {what}", why, hint=hint)
     if not os.path.isdir(path):
-        return read_secret_file(path, what)
+        return read_bytes(path, f"read the {what} in {path}")
     try:
         # A mounted Secret has each file again, in a hidden folder.
         files = sorted(file for file in path.iterdir() if not file.name.startswith(".") and file.is_file())
     except OSError as error:
         why = (error.strerror or "unreadable").lower()
         raise ConfigurationError(f"read the {what} in {path}", why) from error
-    return {file.name: read_secret_file(file, what) for file in files}
+    return {file.name: read_bytes(file, f"read the {what} in {file}") for file in files}

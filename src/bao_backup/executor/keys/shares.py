@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -88,7 +87,7 @@ class GivenShares:
 
 
 def _read_place(place: str) -> bytes | dict[str, bytes]:
-    return sys.stdin.buffer.read() if place == ASKED else read_key_files(Path(place))
+    return read_key_files(None if place == ASKED else Path(place))
 
 
 def ask_share(question: str, stop: Cancellation) -> bytes:

@@ -8,7 +8,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.adapters.system import keep_freed_memory, keep_memory_private, read_secret_file
+from bao_backup.adapters.system import keep_freed_memory, keep_memory_private
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.barrier.key_texts import read_static_key
 from bao_backup.core.barrier.seal_key import AnySealKey, EnvelopeSealKey, LocalSealKey
@@ -16,7 +16,6 @@ from bao_backup.core.barrier.sealed import SealedBarrier
 from bao_backup.core.barrier.shares import check_whole_keys
 from bao_backup.core.barrier.transit import check_confidential, parse_transit_url
 from bao_backup.core.catalog.opened import KeyCheck
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import (
     KeysRefusedError,
@@ -32,6 +31,7 @@ from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.ports import SealKey
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.user_input import read_bytes, read_text
 
 #: The size of the largest blocks that are allocated and freed again and again.
 KEPT_BLOCK = 4 << 20
@@ -145,7 +145,10 @@ class KeySource:
             return [self._find_key_service(seal_type, key, aes) for key in self.kms]
         if self.static_key:
             _check_seal(seal_type, "static", "--static-key")
-            static = (read_static_key(read_secret_file(file, "static key")) for file in self.static_key)
+            static = (
+                read_static_key(read_bytes(file, f"read the static key in {file}"))
+                for file in self.static_key
+            )
             return [LocalSealKey([key], aes) for key in static]
         _check_seal(seal_type, "transit", "--transit")
         return [self._find_transit_key(url) for url in self.transit]
@@ -156,7 +159,7 @@ class KeySource:
         if self.transit_token is None:
             hint = "give --transit-token FILE"
             raise ConfigurationError("open the backup's seal", "--transit needs a token", hint=hint)
-        token = decode_text(read_secret_file(self.transit_token, "transit token"), "replace").strip()
+        token = read_text(self.transit_token, f"read the transit token in {self.transit_token}").strip()
         return TransitSealKey(parse_transit_url(url), token, str(self.transit_ca or ""))
 
     def _find_key_service(self, seal_type: str, key: str, aes: AesGcm) -> SealKey:

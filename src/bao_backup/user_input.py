@@ -1,0 +1,156 @@
+"""Reads every file and pipe that a user gives, within limits of size, depth and width.
+
+Errors name the limit or the line, and never the content: it may be a secret.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+from bao_backup.core.decoding import DEEPEST, MOST_VALUES, WIDEST, Limit, LimitError, check_shape, decode_text
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+MIB = 1024 * 1024
+#: The size limits, in bytes. Keys and tokens have a few kilobytes, and a bundle of CAs some hundred.
+SMALL = MIB
+#: A line for each of 10,000 clusters, in UTF-16.
+LIST = 8 * MIB
+#: 10,000 clusters with their status, as kubectl prints them in JSON and PowerShell saves them in UTF-16.
+DOCUMENTS = 256 * MIB
+_DOTTED_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{DEEPEST}}}""")
+
+
+def read_bytes(
+    file: Path | str | None,
+    doing: str,
+    *,
+    limit: int = SMALL,
+    hint: str | None = "name a file that you may read",
+    kind: type[BaoBackupError] = ConfigurationError,
+) -> bytes:
+    """The bytes of a file or a pipe. Raises `kind`, with the system's error as its cause.
+
+    Args:
+        file: None is the standard input.
+        doing: the action, for errors: "read the token in FILE".
+        limit: the largest size, in bytes.
+        hint: what to do if it cannot be read.
+        kind: the type of the error.
+    """
+    try:
+        with nullcontext(sys.stdin.buffer) if file is None else Path(file).open("rb") as stream:
+            content = None if file is not None and os.stat(file).st_size > limit else _read(stream, limit)
+    except OSError as error:
+        raise kind(doing, (error.strerror or "unreadable").lower(), hint=hint) from error
+    if content is None:
+        why = f"it is larger than the limit of {limit // MIB} MiB"
+        raise kind(doing, why, hint="check that it is the right file")
+    return content
+
+
+def read_text(
+    file: Path | str | None,
+    doing: str,
+    *,
+    limit: int = SMALL,
+    hint: str | None = "name a file that you may read",
+    kind: type[BaoBackupError] = ConfigurationError,
+    strict: bool = False,
+) -> str:
+    """As `read_bytes`, and decoded. Bytes that are no text become U+FFFD, or with `strict` an error."""
+    content = read_bytes(file, doing, limit=limit, hint=hint, kind=kind)
+    try:
+        return decode_text(content, "strict" if strict else "replace")
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+    raise kind(doing, f"it is not UTF-8 text (line {line})", hint="save it as UTF-8")
+
+
+def _read(stream: BinaryIO, limit: int) -> bytes | None:
+    """All that is left in the stream. None if that is more than `limit` bytes."""
+    chunks, size = [], 0
+    while chunk := stream.read(MIB):
+        chunks.append(chunk)
+        size += len(chunk)
+        if size > limit:
+            return None
+    return b"".join(chunks)
+
+
+def load_json(text: str, mapping: Callable[[list[tuple[str, Any]]], object] | None = None) -> Any:
+    """The value of a JSON text. Raises LimitError and json.JSONDecodeError."""
+    import json  # noqa: PLC0415
+
+    if sum(map(text.count, ",[{")) > MOST_VALUES:  # before they take memory
+        raise LimitError(Limit.VALUES)
+    try:
+        return check_shape(json.loads(text, object_pairs_hook=mapping))
+    except RecursionError:
+        raise LimitError(Limit.DEPTH) from None
+
+
+def load_toml(text: str) -> dict[str, Any]:
+    """The table of a TOML text. Raises LimitError and ValueError."""
+    import tomllib  # noqa: PLC0415
+
+    if _DOTTED_KEY.search(text):  # their cost grows with the square of their length
+        raise LimitError(Limit.DEPTH)
+    try:
+        return check_shape(tomllib.loads(text))
+    except RecursionError:
+        raise LimitError(Limit.DEPTH) from None
+
+
+def load_yaml(text: str, loader: Any) -> list[Any]:
+    """The documents of a YAML text, as this loader of PyYAML reads them. Raises LimitError and YAMLError."""
+    import yaml  # noqa: PLC0415
+
+    try:
+        _check_yaml(text, loader)
+    except yaml.MarkedYAMLError as error:
+        if "nesting depth" in str(error.problem):  # a newer libyaml looks ahead, and has a limit of its own
+            raise LimitError(Limit.DEPTH) from None
+        raise
+    return list(yaml.load_all(text, loader))
+
+
+def _check_yaml(text: str, loader: Any) -> None:
+    """Count before anything is built: libyaml may crash on deep nesting, and aliases multiply."""
+    import yaml  # noqa: PLC0415
+
+    values = 0
+    #: The number of values in each anchor.
+    anchors: dict[str, int] = {}
+    #: For each open collection, its anchor and the values before it; and its entries so far.
+    opened: list[tuple[str | None, int]] = []
+    entries = [0]
+    for event in yaml.parse(text, loader):
+        if isinstance(event, yaml.NodeEvent):
+            entries[-1] += 1
+            size = anchors.get(event.anchor or "", 1) if isinstance(event, yaml.AliasEvent) else 1
+            if isinstance(event, yaml.CollectionStartEvent):
+                opened.append((event.anchor, values))
+                entries.append(0)
+            values += size
+            if size > WIDEST:
+                raise LimitError(Limit.ALIAS)
+            if len(opened) > DEEPEST:
+                raise LimitError(Limit.DEPTH)
+            if entries[-1] > WIDEST:
+                raise LimitError(Limit.WIDTH)
+            if values > MOST_VALUES:
+                raise LimitError(Limit.VALUES)
+        elif isinstance(event, yaml.CollectionEndEvent):
+            entries.pop()
+            anchor, before = opened.pop()
+            if anchor:
+                anchors[anchor] = values - before

@@ -1,0 +1,104 @@
+"""Lines of variables: as sh reads them, as other shells and tools write them, or refused."""
+
+import random
+import shlex
+import subprocess
+
+import pytest
+
+from bao_backup.core.assignments import UnclearLineError, read_assignments
+
+SAS = "sv=2024-01-01&sp=rw&sig=a%2Bb%3D"
+CONNECTION = "DefaultEndpointsProtocol=https;AccountName=a;AccountKey=b==;EndpointSuffix=example"
+
+
+def values(line, **options):
+    """Name -> value."""
+    return {each.name: each.value for each in read_assignments(line, **options)}
+
+
+def a_line(chance):
+    """Two variables, as somebody may write them for sh."""
+
+    def word():
+        text = "".join(chance.choices("ab1/+=#;&'\" \\", k=chance.randint(1, 6))) + "z"
+        escaped = "".join(each if each.isalnum() else f"\\{each}" for each in text)
+        doubled = '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+        return chance.choice([shlex.quote(text), escaped, doubled, f"x{doubled}y", "a#b"])
+
+    between = chance.choice([" ", ";", "; ", " ; export ", " && ", "\t", "; export A; "])
+    end = chance.choice(["", ";", " # it's", ";# a", ' # the "one"', "; export B"])
+    return f"{chance.choice(['', 'export '])}A={word()}{between}B={word()}{end}"
+
+
+def test_as_sh_reads_them():
+    """The real sh is the judge."""
+    chance = random.Random(1)
+    lines = [a_line(chance) for _ in range(500)]
+    script = "".join(f'{line}\nprintf "%s\\n" "$A" "$B"\n' for line in lines)
+    printed = subprocess.check_output(["sh"], input=script, text=True).splitlines()
+    for line, a, b in zip(lines, printed[::2], printed[1::2], strict=True):
+        assert values(line) == {"A": a, "B": b}, line
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        (f"A={SAS}", SAS),
+        (f"export A={SAS}; # read and write", SAS),
+        (f"A={CONNECTION}", CONNECTION),
+        (f"export A={CONNECTION};", CONNECTION),
+        ("A = b c", "b c"),
+        ("A = 'b' # the 'one'", "b"),
+        ("A=b;c", "b;c"),
+        ("A=it's", "it's"),
+        ("A=b$c", "b$c"),
+        ('A={"type": "service_account"}', '{"type": "service_account"}'),
+        ("A= # none", ""),
+        (r"set A=b\c;d", r"b\c;d"),
+        (f'SET "A={SAS}"', SAS),
+        (f"set A={SAS}", SAS),
+        ("set A=b^&c", "b&c"),
+        (r'$Env:A = "b\c`$d"; # the "one"', r"b\c$d"),
+        ("$env:B='c'; $env:A='it''s'", "it's"),
+    ],
+)
+def test_other_forms(line, expected):
+    """Docker, systemd, dotenv, cmd and PowerShell."""
+    assert values(line)["A"] == expected
+    assert not any(each.refers for each in read_assignments(line))
+
+
+@pytest.mark.parametrize("line", ["a = b;", "a=b ; of prod", "a = b # c", 'a = "b" ; c'])
+def test_a_profile(line):
+    """INI files have comments of their own."""
+    assert values(line, in_profile=True) == {"a": "b"}
+
+
+@pytest.mark.parametrize(
+    "line", ["A=$B", 'A="x${B}"', "A=$(pass show b)", "A=`b`", "set A=%B%", '$env:A="$b"', "A=x''$(b)"]
+)
+def test_nothing_is_expanded(line):
+    """The caller refuses these."""
+    assert read_assignments(line)[0].refers
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "A=b; echo done",
+        "A=b \\",
+        "A=b &",
+        "A=b B=c run",
+        "export A=b C",
+        "A='b' c",
+        "A='b",
+        r"A=b\c",
+        "set A=b & set B=c",
+        "$env:A='b' + 'c'",
+    ],
+)
+def test_what_is_unclear_is_refused(line):
+    """A guess would send a wrong key."""
+    with pytest.raises(UnclearLineError):
+        read_assignments(line)
