@@ -26,7 +26,6 @@ from bao_backup.api import tasks
 from bao_backup.api.drills import Keys, drill
 from bao_backup.api.history import find_changes
 from bao_backup.api.operation import OnProgress, Progress, operation
-from bao_backup.api.recovery import RestorePlan
 from bao_backup.api.restores import restore_cluster
 from bao_backup.api.secrets import OpenBackup, SecretDifference, SecretEntry, SecretValue, open_snapshot
 from bao_backup.api.server import Server, access_of
@@ -55,6 +54,7 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.backup import Ports, execute_backup
 from bao_backup.executor.browse import BackupServer
+from bao_backup.executor.item_restore import RestorePlan
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
 from bao_backup.flows.barrier.history import History

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -13,13 +13,13 @@ import msgspec
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.api.drills import Keys, source_of
 from bao_backup.api.operation import OnProgress, operation
-from bao_backup.api.recovery import RestoreOrder, RestorePlan, prepare
-from bao_backup.api.server import Server
+from bao_backup.api.server import Server, access_of
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.executor.browse import BackupServer, serve_backup
+from bao_backup.executor.item_restore import ItemRequest, ItemRestore, RestorePlan
 from bao_backup.flows.barrier.compare import ComparedBackup, compare_secrets
 from bao_backup.flows.barrier.damage import raise_if_damaged
 from bao_backup.flows.barrier.engines import check_named, locate
@@ -28,6 +28,8 @@ from bao_backup.flows.barrier.secrets import read_secret
 from bao_backup.flows.barrier.spill import Repeatable
 from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource, open_source
+from bao_backup.flows.recovery.many import ManyRestore
+from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 
@@ -135,12 +137,9 @@ class OpenBackup:
         server_binary: Path | None = None,
     ) -> RestorePlan:
         """What `restore` would write. Writes nothing."""
-        order = RestoreOrder(path, recursive, overwrite, into, version, server_binary)
-        with (
-            self._reading() as source,
-            prepare(source, self._unsealed, order, server, self._warn) as prepared,
-        ):
-            return prepared.plan
+        request = ItemRequest(path, recursive, overwrite, into, version)
+        with self._planned(request, server, server_binary) as restore:
+            return RestorePlan(restore.counts, restore.steps)
 
     def restore(
         self,
@@ -159,18 +158,16 @@ class OpenBackup:
         Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
         done, and raises BaoBackupError otherwise. The same call then goes on.
         """
-        order = RestoreOrder(path, recursive, overwrite, into, version, server_binary)
-        with (
-            self._reading() as source,
-            prepare(source, self._unsealed, order, server, self._warn) as prepared,
-        ):
-            prepared.check_rights()
-            if confirm(prepared.plan) is not True:
+        request = ItemRequest(path, recursive, overwrite, into, version)
+        with self._planned(request, server, server_binary) as restore:
+            restore.check_rights()
+            plan = RestorePlan(restore.counts, restore.steps)
+            if confirm(plan) is not True:
                 raise ConfigurationError(
                     f"restore {path}", "confirm did not return True", hint="nothing was written"
                 )
-            prepared.write()
-            return prepared.plan
+            restore.write()
+            return plan
 
     @contextmanager
     def browse(self, *, server_binary: Path | None = None) -> Iterator[BackupServer]:
@@ -179,6 +176,13 @@ class OpenBackup:
             with self._reading() as source:
                 server = stack.enter_context(serve_backup(source, self._unsealed, server_binary))
             yield server
+
+    @contextmanager
+    def _planned(
+        self, request: ItemRequest, server: Server, binary: Path | None
+    ) -> Iterator[OneRestore | ManyRestore]:
+        with self._reading() as source, closing(ItemRestore(request, access_of(server))) as items:
+            yield items.plan(source, self._unsealed, binary, self._warn)
 
     @contextmanager
     def _reading(self) -> Iterator[SnapshotSource]:

@@ -50,7 +50,10 @@ each_engine = pytest.mark.parametrize("engine", [PLAIN, VERSIONED], ids=["plain"
 def answering(script: Script) -> ScriptedServer:
     """A leader that gives this answer to every call about the secret `kv/db`."""
     paths = ("/v1/kv/db", "/v1/kv/data/db", "/v1/kv/metadata/db")
-    return ScriptedServer({"/v1/sys/health": reply(200, HEALTHY), **dict.fromkeys(paths, script)})
+    config = reply(200, b'{"data":{"max_versions":0}}')
+    return ScriptedServer(
+        {"/v1/sys/health": reply(200, HEALTHY), "/v1/kv/config": config, **dict.fromkeys(paths, script)}
+    )
 
 
 @contextmanager

@@ -120,6 +120,19 @@ def test_one_secret_needs_no_right_on_its_metadata(accident: Accident) -> None:
     assert accident.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
 
 
+def test_without_the_engine_s_limit_the_worst_case_is_named(accident: Accident) -> None:
+    """The right on `config` is optional."""
+    accident.put("db", {"v": 1})
+    accident.back_up()
+    accident.put("db", {"v": 2})
+    grant(accident, RIGHTS)
+    said = accident.restore("two/db", "--dry-run").err
+    assert ("may destroy versions 1 to 2" in said, "stays" in said) == (True, False), said
+    grant(accident, RIGHTS | {"two/config": ["read"]})
+    said = accident.restore("two/db", "--dry-run").err
+    assert ("destroy" in said, "stays" in said) == (False, True), said
+
+
 def test_a_rate_limit_only_slows_it_down(accident: Accident) -> None:
     """Each third write is refused, as a quota does it. No secret is written twice."""
     names = [f"s{number}" for number in range(6)]

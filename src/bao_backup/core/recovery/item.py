@@ -20,6 +20,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     settings: dict[str, Any] = {}
     #: When its version was written, as the server prints that. Empty without versions.
     created: str = ""
+    #: The deletion time of its version, in the same form. Empty if it has none.
+    ends: str = ""
     #: Why it is not restored, such as "version 2 was deleted in the backup". Empty if it is alive.
     absent: str = ""
     #: Whether it was alive, but the backup's value cannot be read. `absent` says so.

@@ -12,12 +12,14 @@ from bao_backup.core.values import Value
 
 #: Why an item is not written after all.
 CONFLICT = "somebody else wrote it meanwhile"
+#: The loss where the server keeps no versions.
+REPLACED = "the write destroys the server's value: no older version is kept"
 
 
 class Presence(StrEnum):
     """How the server's item compares with the backup's."""
 
-    #: It is not there, or it is deleted, or an earlier restore did not finish it.
+    #: It is not there, or the backup's own version is deleted, or an earlier restore did not finish it.
     MISSING = "missing"
     SAME = "same"
     DIFFERENT = "different"
@@ -35,6 +37,8 @@ class Found(msgspec.Struct, frozen=True, array_like=True):
     warning: str = ""
     #: Whether check-and-set notices every change that the write could undo.
     guarded: bool = False
+    #: What a write would destroy at the server. Empty if all that it has now stays recoverable.
+    loss: str = ""
 
 
 class Right(NamedTuple):

@@ -31,7 +31,8 @@ def living_item(
 ) -> Item:
     """A version of a secret that is to be restored, even if it was deleted."""
     note = "only OpenBao keeps metadata_cas_required" if "metadata_cas_required" in settings else ""
-    return Item(name, fields, settings, state.created_time if state else "", note=note)
+    created, ends = (state.created_time, state.deletion_time) if state else ("", "")
+    return Item(name, fields, settings, created, ends, note=note)
 
 
 def engine_settings(text: bytes) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
@@ -23,6 +24,16 @@ _DEFAULTS: dict[str, Any] = {
 #: A part of a duration as Go prints it. The engine keeps whole seconds.
 _DURATION = re.compile(r"(\d+)([hms])")
 _SECONDS = {"h": 3600, "m": 60, "s": 1}
+#: The versions that a secret keeps if neither it nor its engine sets a limit.
+_DEFAULT_LIMIT = 10
+
+
+class EngineConfig(msgspec.Struct):
+    """The settings of an engine, as the API returns them."""
+
+    max_versions: int
+    #: A negative one forbids lifetimes.
+    delete_version_after: str = ""
 
 
 class _Version(msgspec.Struct):
@@ -36,7 +47,7 @@ class ServerMetadata(msgspec.Struct):
 
     current_version: int
     updated_time: str = ""
-    versions: dict[str, _Version] | None = None
+    versions: dict[int, _Version] | None = None
     custom_metadata: dict[str, str] | None = None
     max_versions: int = 0
     cas_required: bool = False
@@ -48,9 +59,8 @@ class ServerMetadata(msgspec.Struct):
     @property
     def settings(self) -> dict[str, Any]:
         """In the form of `Item.settings`."""
-        parts = _DURATION.findall(self.delete_version_after)
         found = {name: getattr(self, name) for name in _DEFAULTS}
-        found[_LIFETIME] = sum(int(count) * _SECONDS[unit] for count, unit in parts)
+        found[_LIFETIME] = _seconds(self.delete_version_after)
         return {name: value for name, value in found.items() if value}
 
     @property
@@ -66,8 +76,13 @@ class ServerMetadata(msgspec.Struct):
         return f"deleted as of {self._current.deletion_time}" if self._current.deletion_time else ""
 
     @property
+    def recoverable(self) -> list[int]:
+        """The sorted numbers of the versions that have a value, deleted ones included."""
+        return sorted(number for number, each in (self.versions or {}).items() if not each.destroyed)
+
+    @property
     def _current(self) -> _Version:
-        return (self.versions or {}).get(str(self.current_version), _Version())
+        return (self.versions or {}).get(self.current_version, _Version())
 
 
 class Held(Enum):
@@ -87,8 +102,13 @@ class Write(NamedTuple):
     body: dict[str, Any]
 
 
-def compare(item: Item, metadata: ServerMetadata | None, held: Held, *, overwrite: bool) -> Found:
-    """What the server's secret lacks. Metadata that somebody has set is replaced only with `overwrite`."""
+def compare(
+    item: Item, metadata: ServerMetadata | None, held: Held, engine: EngineConfig | None, *, overwrite: bool
+) -> Found:
+    """What the server's secret lacks. Metadata that somebody has set is replaced only with `overwrite`.
+
+    `engine` is None if its settings are not known.
+    """
     there = metadata or ServerMetadata(0, metadata_cas_required=False)
     ours, theirs = dict(item.settings), there.settings
     if there.metadata_cas_required is None:
@@ -103,28 +123,82 @@ def compare(item: Item, metadata: ServerMetadata | None, held: Held, *, overwrit
         "metadataVersion": there.current_metadata_version,
         "settings": theirs,
         "value": held is not Held.SAME,
+        "stays": there.current_version not in pushed_out(there, engine),
         "changes": changed if replaces else [],
     }
-    notes = []
-    if held is not Held.SAME and there.current_version:
-        what = "is deleted" if held is Held.NOTHING else "has another value"
-        notes.append(f"version {there.current_version} at the server {what}")
+    # A deleted value cannot be read, so only its time shows whether it is the backup's.
+    lost = held is Held.NOTHING and (not there.current_version or there.written == item.created)
+    notes, warnings, losses = [], [], []
+    if held is not Held.SAME:
+        notes.append(_describe_version(there, held, lost=lost))
+        warnings.append(describe_lifetime(item, _lifetime(ours if replaces else theirs, engine)))
+        losses.append(_describe_pushed_out(there, engine))
     if changed and unfinished:
         notes.append(f"{'it lacks only' if held is Held.SAME else 'with'} {', '.join(changed)}")
-    elif changed and (replaces or held is not Held.NOTHING):
+    elif changed and (replaces or not lost):
         notes.append(f"other {', '.join(changed)} at the server")
-    kept = f"the server keeps its own metadata {', '.join(changed)}; --overwrite replaces it"
-    if held is Held.NOTHING or (changed and unfinished):
+    if changed and not replaces:
+        warnings.append(f"the server keeps its own metadata {', '.join(changed)}; --overwrite replaces it")
+    elif replaced := [name for name in changed if name in theirs]:
+        losses.append(f"the write replaces the server's {', '.join(replaced)}")
+    if lost or (changed and unfinished):
         presence = Presence.MISSING
     else:
-        presence = Presence.DIFFERENT if changed or held is Held.OTHER else Presence.SAME
-    return Found(
-        presence,
-        state,
-        "; ".join(notes),
-        kept if changed and not replaces else "",
-        guarded=metadata is None and not changed,
-    )
+        presence = Presence.DIFFERENT if changed or held is not Held.SAME else Presence.SAME
+    guarded = metadata is None and not changed
+    return Found(presence, state, _join(notes), _join(warnings), guarded, _join(losses))
+
+
+def pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> list[int]:
+    """The recoverable versions that one more version destroys. Without `engine`: at worst."""
+    # Servers take the higher of the two limits.
+    limit = max(there.max_versions, engine.max_versions if engine else 1) or _DEFAULT_LIMIT
+    return [number for number in there.recoverable if number <= there.current_version + 1 - limit]
+
+
+def describe_lifetime(item: Item, seconds: int) -> str:
+    """How the restored value ends otherwise than the backup's. It gets a lifetime of `seconds`; 0: none."""
+    if not (seconds or item.ends):
+        return ""
+    new = f"is deleted {seconds} s after the write" if seconds else "has no deletion time"
+    return f"the restored value {new}; the backup's has {item.ends or 'none'}"
+
+
+def _describe_version(there: ServerMetadata, held: Held, *, lost: bool) -> str:
+    number = there.current_version
+    if not number:
+        return ""
+    if held is Held.OTHER:
+        return f"version {number} at the server has another value"
+    state = "deleted" if number in there.recoverable else "destroyed"
+    undo = f": kv undelete -versions={number} brings it back" if state == "deleted" else ""
+    return f"version {number} at the server is {'' if lost else 'not that of the backup, and '}{state}{undo}"
+
+
+def _describe_pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> str:
+    numbers = pushed_out(there, engine)
+    if not numbers:
+        return ""
+    which = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
+    if engine is None:
+        return f"the write may destroy {which}: the token may not read max_versions in the engine's config"
+    return f"the write destroys {which} (max_versions)"
+
+
+def _lifetime(settings: dict[str, Any], engine: EngineConfig | None) -> int:
+    """The seconds that a new version lives: the shorter of the secret's and the engine's. 0: for ever."""
+    of_engine = engine.delete_version_after if engine else ""
+    if of_engine.startswith("-"):
+        return 0
+    return min(filter(None, (settings.get(_LIFETIME, 0), _seconds(of_engine))), default=0)
+
+
+def _seconds(duration: str) -> int:
+    return sum(int(count) * _SECONDS[unit] for count, unit in _DURATION.findall(duration))
+
+
+def _join(notes: Sequence[str]) -> str:
+    return "; ".join(filter(None, notes))
 
 
 def _is_unfinished(item: Item, there: ServerMetadata, held: Held) -> bool:

@@ -49,13 +49,16 @@ class ManyRestore:
     """One restore of many items.
 
     Attributes:
+        path: of the folder at the server.
         counts: how many steps of the plan have each action.
+        destructive: how many writes of the plan destroy something at the server.
         written: the number of items that are written so far.
         refused: the first items that were to be written and are not, each with the reason as its note.
     """
 
     def __init__(self, destination: Destination, aes: AesGcm, context: RunContext) -> None:
         self._destination = destination
+        self.path = destination.path("")
         self._context = context
         #: Name -> its row. A name that the server has is there once more, without a row.
         self._rows = Sorter(aes)
@@ -64,6 +67,7 @@ class ManyRestore:
         self._reported = context.clock.monotonic()
         self._refusals = 0
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0)
+        self.destructive = 0
         self.written = 0
         self.refused: list[Step] = []
 
@@ -81,7 +85,8 @@ class ManyRestore:
             action, name = decide(item, found, overwrite=overwrite), item.name.encode()
             notes = [item.absent] if found is None else [found.note]
             if found is not None and action.writes:
-                notes += [found.warning, item.note]
+                notes += [found.loss, found.warning, item.note]
+                self.destructive += bool(found.loss)
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
             if action.writes:
                 self._writes.add(name, msgspec.json.encode((item, found)))
@@ -131,7 +136,7 @@ class ManyRestore:
         except BaoBackupError as error:
             hint = f"{self._done}; {_AGAIN}"
             raise type(error)(error.doing, error.why, hint=hint) from None
-        doing = f"restore {self._destination.path('')}"
+        doing = f"restore {self.path}"
         if self._refusals:
             first, others = self.refused[0], self._refusals - 1
             why = f"{first.path}: {first.note}" + (f"; {others:,} more are not written" if others else "")
@@ -145,8 +150,7 @@ class ManyRestore:
         return f"{self.written:,} of {self.to_write:,} are written"
 
     def _write(self, write: tuple[Item, Found]) -> str:
-        item, found = write
-        return write_unless_changed(self._destination, item, found, found)
+        return write_unless_changed(self._destination, *write)
 
     def _count(self, write: tuple[Item, Found], refusal: str) -> None:
         if refusal:

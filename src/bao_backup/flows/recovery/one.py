@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from bao_backup.core.barrier.kv import Secret
 from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
 from bao_backup.core.recovery.item import Item
-from bao_backup.core.recovery.plan import CONFLICT, Found, Presence
+from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Presence, Step
 from bao_backup.ports.recovery import Destination
 
 
@@ -14,50 +15,65 @@ class OneRestore:
     """The restore of one item. Making it only reads the server, and raises SecretNotWrittenError.
 
     Attributes:
+        secret: what the backup has.
         path: of the item at the server.
         existed: whether the server has a value, or had one.
         version: the server's current version. 0 in an engine without versions.
         deletion: how that version has ended, or when it will. Empty if it stays.
-        warnings: what of the item is not restored, and why.
+        stays: whether the write is certain not to destroy that version.
+        warnings: what the write destroys, and what of the item is not restored.
+        counts: as those of `ManyRestore`.
+        steps: the plan, which has one.
     """
 
-    def __init__(self, destination: Destination, item: Item) -> None:
+    def __init__(self, destination: Destination, secret: Secret, item: Item) -> None:
         self._destination = destination
         self._item = item
+        self.secret = secret
         self.path = destination.path(item.name)
         if item.absent:
             raise SecretNotInBackupError(
                 f"restore {self.path}", item.absent, hint="secrets get still reads it"
             )
-        self._seen = self._wanted = found = destination.look(item)
+        found = destination.look(item)
+        unrestored = ""
+        # A token that may write only the value still restores it.
+        changes = found.state.get("changes")
+        if changes and (why := self._why_no_metadata(found)):
+            unrestored = f"the metadata {', '.join(changes)} is not restored: {why}"
+            self._item = replace(item, settings=found.state["settings"])
+            found = destination.look(self._item)
+        self._seen = found
         self.version: int = found.state.get("version", 0)
         self.existed = bool(self.version) or found.presence is not Presence.MISSING
         self.deletion: str = found.state.get("deletion", "")
-        self.warnings = [note for note in (item.note, found.warning) if note]
-        # A token that may write only the value still restores it.
-        changes = found.state.get("changes")
-        if changes and (why := self._why_no_metadata()):
-            self.warnings.append(f"the metadata {', '.join(changes)} is not restored: {why}")
-            self._wanted = replace(found, state=found.state | {"changes": []})
+        self.stays: bool = found.state.get("stays", False)
+        self.warnings = [note for note in (found.loss, item.note, found.warning, unrestored) if note]
+        action = Action.OVERWRITE if self.existed else Action.CREATE
+        self.counts: dict[Action, int] = dict.fromkeys(Action, 0) | {action: 1}
+        self.steps = (Step(action=action, path=self.path, note="; ".join(self.warnings)),)
+
+    def check_rights(self) -> None:
+        """Nothing: the server judges the rights for one item when it is written."""
 
     def write(self) -> None:
         """Raises SecretNotWrittenError, and SecretWriteUnknownError if the outcome is not known."""
-        refusal = write_unless_changed(self._destination, self._item, self._seen, self._wanted)
+        refusal = write_unless_changed(self._destination, self._item, self._seen)
         if refusal:
             hint = "check the current secret, and restore again if you still want that"
             raise SecretNotWrittenError(f"write {self.path}", refusal, hint=hint)
 
-    def _why_no_metadata(self) -> str:
+    def _why_no_metadata(self, found: Found) -> str:
         try:
-            lacking = self._destination.lacking([*self._destination.rights(self._item, self._seen)])
+            lacking = self._destination.lacking([*self._destination.rights(self._item, found)])
         except SecretNotWrittenError as error:
             return error.why
         return f"the token lacks {', '.join(map(str, lacking))}" if lacking else ""
 
 
-def write_unless_changed(destination: Destination, item: Item, seen: Found, wanted: Found) -> str:
+def write_unless_changed(destination: Destination, item: Item, seen: Found) -> str:
     """Write an item if the server still has what was `seen`. Returns why it was not written, or "".
 
     Check-and-set does not notice new metadata or a deletion, and not every engine has it.
     """
-    return destination.write(item, wanted) if seen.guarded or destination.look(item) == seen else CONFLICT
+    return destination.write(item, seen) if seen.guarded or destination.look(item) == seen else CONFLICT

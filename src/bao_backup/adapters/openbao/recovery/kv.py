@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -11,8 +11,18 @@ from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
 from bao_backup.adapters.openbao.recovery.session import NO_SERVER, Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.item import Item, same_value
-from bao_backup.core.recovery.plan import Found, Presence, Right
-from bao_backup.core.recovery.versioned import Held, ServerMetadata, Write, compare, writes_of
+from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.recovery.versioned import (
+    EngineConfig,
+    Held,
+    ServerMetadata,
+    Write,
+    compare,
+    describe_lifetime,
+    writes_of,
+)
+
+T = TypeVar("T")
 
 
 class PlainFolder(ServerFolder):
@@ -26,10 +36,13 @@ class PlainFolder(ServerFolder):
         """Compare the values."""
         data = self._session.read(self.path(item.name))
         warning = "the metadata is not restored: KV version 1 has none" if item.settings else ""
+        warning = "; ".join(filter(None, (warning, describe_lifetime(item, 0))))
         if data is None:
             return Found(Presence.MISSING, warning=warning)
-        presence = Presence.SAME if same_value(item.data, data) else Presence.DIFFERENT
-        return Found(presence, {"digest": digest_of(data)}, warning=warning)
+        presence, loss = (
+            (Presence.SAME, "") if same_value(item.data, data) else (Presence.DIFFERENT, REPLACED)
+        )
+        return Found(presence, {"digest": digest_of(data)}, warning=warning, loss=loss)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
         """One right on the secret."""
@@ -55,6 +68,7 @@ class VersionedFolder(ServerFolder):
         super().__init__(session, engine, folder)
         self._overwrite = overwrite
         self._blind = blind
+        self._config = self._read_config()
 
     def names(self) -> Iterator[str]:
         """The names of all secrets, also of deleted ones."""
@@ -63,13 +77,12 @@ class VersionedFolder(ServerFolder):
     def look(self, item: Item) -> Found:
         """Compare the current version and the metadata."""
         path = self._api("metadata", item.name)
-        answer = self._session.read(path)
-        try:
-            metadata = None if answer is None else msgspec.convert(answer, ServerMetadata)
-        except msgspec.ValidationError:
-            raise SecretNotWrittenError(f"read {path} at {self._session.address}", NO_SERVER) from None
+        metadata = self._decode(path, self._session.read(path), ServerMetadata)
         held = self._held(item) if metadata and metadata.current_version else Held.NOTHING
-        return compare(item, metadata, held, overwrite=self._overwrite)
+        config = self._config
+        if config and metadata and metadata.recoverable and held is not Held.SAME:
+            config = self._read_config()  # the limit may have been lowered since the plan
+        return compare(item, metadata, held, config, overwrite=self._overwrite)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
         """The first write of a new secret creates it, and each other one is an update."""
@@ -96,6 +109,16 @@ class VersionedFolder(ServerFolder):
         if answer.get("data") is None:
             return Held.NOTHING
         return Held.SAME if same_value(item.data, answer["data"], rounded=True) else Held.OTHER
+
+    def _read_config(self) -> EngineConfig | None:
+        path = f"{self._engine}config"
+        return self._decode(path, self._session.read(path, optional=True), EngineConfig)
+
+    def _decode(self, path: str, answer: dict[str, Any] | None, form: type[T]) -> T | None:
+        try:
+            return None if answer is None else msgspec.convert(answer, form, str_keys=True)
+        except msgspec.ValidationError:
+            raise SecretNotWrittenError(f"read {path} at {self._session.address}", NO_SERVER) from None
 
     def _api(self, part: str, name: str) -> str:
         return f"{self._engine}{part}/{self._folder}{name}"

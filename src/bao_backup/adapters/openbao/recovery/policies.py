@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
 from bao_backup.core.recovery.item import Item, differing
-from bao_backup.core.recovery.plan import Found, Presence, Right
+from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
 from bao_backup.core.recovery.policies import policy_fields
 
 #: The check-and-set value for a policy that must not exist yet. Only OpenBao checks it.
@@ -32,7 +32,7 @@ class PolicyFolder(ServerFolder):
         state = {"digest": digest_of(fields), "cas": answer.get("version")}
         if not changed:
             return Found(Presence.SAME, state)
-        return Found(Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server")
+        return Found(Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server", loss=REPLACED)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """Servers ask for `update` also for a new policy."""

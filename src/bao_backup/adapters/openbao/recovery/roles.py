@@ -10,7 +10,7 @@ from bao_backup.adapters.openbao.recovery.session import NO_SERVER, Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.place import Place
-from bao_backup.core.recovery.plan import Found, Presence, Right
+from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
 from bao_backup.core.recovery.roles import (
     APPROLE,
     AUTH,
@@ -50,7 +50,8 @@ class RoleFolder(ServerFolder):
         if fields is None:
             return Found(Presence.MISSING, state, warning=warning)
         if changed := differing_fields(item.data, fields):
-            return Found(Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server", warning)
+            note = f"other {', '.join(changed)} at the server"
+            return Found(Presence.DIFFERENT, state, note, warning, loss=REPLACED)
         return Found(Presence.SAME, state)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:

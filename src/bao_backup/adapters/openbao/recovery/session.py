@@ -70,9 +70,12 @@ class Session:
         while self._idle:
             self._idle.pop()[0].close()
 
-    def read(self, path: str) -> dict[str, Any] | None:
-        """The data at a path. None if there is nothing. Raises SecretNotWrittenError."""
-        return self._get("read", path, "")
+    def read(self, path: str, *, optional: bool = False) -> dict[str, Any] | None:
+        """The data at a path. None if there is nothing, or if it is `optional` and the token may not read it.
+
+        Raises SecretNotWrittenError.
+        """
+        return self._get("read", path, "", optional=optional)
 
     def list(self, path: str) -> Sequence[str]:
         """The keys in a folder. Raises SecretNotWrittenError."""
@@ -154,9 +157,13 @@ class Session:
         }
         return SecretNotWrittenError(doing, known.get(reply.status, f"it answers {reply.status}"))
 
-    def _get(self, capability: str, path: str, query: str) -> dict[str, Any] | None:
+    def _get(
+        self, capability: str, path: str, query: str, *, optional: bool = False
+    ) -> dict[str, Any] | None:
         doing = f"{capability} {path} at {self.address}"
         reply = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
+        if optional and reply.status == 403 and not is_unknown_token(reply):
+            return None
         answer = read_data(reply.body) if reply.status in (200, 404) else None
         if answer is not None and reply.status == 404 and not answer.get("errors"):
             return None

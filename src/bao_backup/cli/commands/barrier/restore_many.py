@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
 from msgspec.structs import astuple
@@ -11,10 +10,8 @@ from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotWrittenError
-from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import Action
 from bao_backup.flows.recovery.many import ManyRestore
-from bao_backup.ports.recovery import Destination
 from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import print_message, write_out
@@ -26,27 +23,17 @@ class RestoreOptions:
 
     #: The address of the leader.
     server: str
-    overwrite: bool
     dry_run: bool
     yes: bool
     output: str
 
 
-def restore_items(
-    opened: OpenSnapshot,
-    items: Iterable[Item],
-    destination: Destination,
-    options: RestoreOptions,
-    *,
-    whole_folder: bool = True,
-) -> None:
-    """Plan, show, confirm and write. `whole_folder`: also show what only the server has."""
-    restore = ManyRestore(destination, opened.unsealed.keyrings.aes, opened.source.context)
-    restore.plan(items, overwrite=options.overwrite, whole_folder=whole_folder)
+def restore_items(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+    """Show, confirm and write."""
     with opened.reporter.aside():
         _show_plan(restore, options)
     try:
-        _carry_out(opened, restore, destination.path(""), options)
+        _carry_out(opened, restore, options)
     finally:
         if options.output == "json":  # also after a failure: it says what was written
             with opened.reporter.aside():
@@ -65,7 +52,7 @@ def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOpti
             raise ConfigurationError(doing, "it was not confirmed", hint="nothing was written")
 
 
-def _carry_out(opened: OpenSnapshot, restore: ManyRestore, path: str, options: RestoreOptions) -> None:
+def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
     try:
         restore.check_rights()
     except SecretNotWrittenError as error:
@@ -77,7 +64,7 @@ def _carry_out(opened: OpenSnapshot, restore: ManyRestore, path: str, options: R
         outcome = "nothing is written: this is a dry run"
     else:
         if restore.to_write:
-            confirm(opened, path, f"Write {restore.to_write:,} to {options.server}?", options)
+            confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
         restore.write()
         outcome = f"{restore.written:,} restored" if restore.written else "nothing to restore"
     if options.output != "json":
@@ -91,9 +78,11 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
     elif not (options.yes or options.dry_run):  # standard output is kept for the document
         for step in restore.steps:
             if step.action.writes:
-                print_message(printable(f"{step.action} {step.path}"))
+                print_message(printable(f"{step.action} {step.path}" + (step.note and f": {step.note}")))
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
     print_message(f"the plan: {counts}")
+    if restore.destructive:
+        print_message(f"warning: writes that destroy something, as their notes say: {restore.destructive:,}")
     if changed := restore.counts[Action.CHANGED]:
         print_message(
             f"what is changed stays as it is at the server ({changed:,}); --overwrite restores it, too"

@@ -12,10 +12,11 @@ from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.terminal.output import print_message, print_result
 
 
-def restore_one(opened: OpenSnapshot, secret: Secret, restore: OneRestore, options: RestoreOptions) -> None:
+def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptions) -> None:
     """Show, confirm and write. Prints only names."""
     with opened.reporter.aside():
-        print_message(printable(f"from the backup: {_describe(secret, opened.source.context.clock.now())}"))
+        now = opened.source.context.clock.now()
+        print_message(printable(f"from the backup: {_describe(restore.secret, now)}"))
         print_message(printable(f"at the server: {_present(restore)}"))
         for warning in restore.warnings:
             print_message(f"warning: {warning}")
@@ -45,7 +46,9 @@ def _present(restore: OneRestore) -> str:
     if not restore.existed:
         return f"there is no {restore.path}"
     if restore.deletion:
-        return f"version {restore.version}, which is {restore.deletion}; a new version is written"
+        undo = "" if restore.deletion == "destroyed" else " (kv undelete reverses a deletion)"
+        return f"version {restore.version}, which is {restore.deletion}{undo}; a new version is written"
     if restore.version:
-        return f"version {restore.version}, which stays as an older version"
+        fate = "stays as an older version" if restore.stays else "is overwritten"
+        return f"version {restore.version}, which {fate}"
     return f"there is a {restore.path}, which is overwritten"
