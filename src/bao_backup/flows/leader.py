@@ -7,6 +7,7 @@ from math import inf
 
 from bao_backup.core.errors.base import DeadlineError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError
+from bao_backup.core.server.no_leader import decide_cause
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
@@ -14,6 +15,8 @@ from bao_backup.ports import Bao
 
 #: The longest pause between two attempts, in seconds.
 LONGEST_PAUSE = 5.0
+#: An election ends within so many seconds. Then the wait says what else may be wrong.
+ELECTION = 10.0
 
 
 class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
@@ -46,12 +49,18 @@ def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) ->
     clock, cancellation, reporter = context
     bao.set_pause(partial(pause_for_rate_limit, context))
     begun = clock.monotonic()
-    reported = ""
+    reported, suggested, first_index = "", "", 0
     while True:
         try:
             leader = bao.find_leader()
         except LeaderError as error:
             waited = clock.monotonic() - begun
+            first_index = first_index or error.raft_index
+            if waited >= ELECTION and error.raft_index:
+                error.hint = decide_cause(error.hint, first_index, error.raft_index)
+                if error.hint != suggested:
+                    reporter.report(f"no leader after {waited:.0f} s: {error.hint}")
+                    suggested = error.hint
             nap = min(max(policy.pause, waited / 10), LONGEST_PAUSE)
             remaining = cancellation.remaining
             out_of_time = remaining is not None and remaining <= nap

@@ -9,7 +9,7 @@ from typing import Protocol
 from bao_backup.core.schedule.expiry import Lifetimes
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.login import LoginFacts
-from bao_backup.core.server.nodes import Leader, Node
+from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
@@ -154,6 +154,13 @@ class Bao(Protocol):
 
         They only show the number of nodes: connections only go to configured addresses. Raises
         LeaderLostError.
+        """
+        ...
+
+    def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
+        """Read an API path ("sys/mounts") at a node with a configured address, which may not forward it.
+
+        Without `login`, no token is sent. A refusal is an answer. Raises LeaderLostError without one.
         """
         ...
 

@@ -31,6 +31,7 @@ from bao_backup.adapters.openbao.queries import (
     ask_for_login,
     ask_for_marker,
     ask_members,
+    ask_own,
     ask_seal,
     ask_time,
     write_marker,
@@ -45,7 +46,7 @@ from bao_backup.core.schedule.expiry import Expiry, Lifetimes
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import usable_endpoints
 from bao_backup.core.server.login import LoginFacts
-from bao_backup.core.server.nodes import Leader, Node
+from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
 from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import Seal
 
@@ -243,6 +244,11 @@ class HttpBao:
         """
         token = self._require_token(f"ask {leader.address} for its members")
         return ask_members(self._connection(leader), token)
+
+    def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
+        """Read a path at this very node. Raises LeaderLostError, or ServerUntrustedError."""
+        token = self._require_token(f"read {path} at {node.address}") if login else ""
+        return ask_own(self._connection(node), token, path)
 
     def restore(self, leader: Leader, chunks: Iterator[bytes], size: int, *, force: bool) -> None:
         """Send a snapshot, and return when the server has accepted it. Always closes `chunks`.

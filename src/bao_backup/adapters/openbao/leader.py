@@ -21,6 +21,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint, parse_address
+from bao_backup.core.server.no_leader import LOST_QUORUM, suggest_cause
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
 _DOING = "find the active node of the cluster"
@@ -120,11 +121,18 @@ def _judge(answers: Sequence[HealthAnswer], endpoints: Sequence[Endpoint]) -> Le
         return ServerUntrustedError(_DOING, why)
     if answers and all(_leads_elsewhere(answer, endpoints) for answer in answers):
         leader = answers[0].leader_address
-        hint = f"add the leader's address, {leader}, to spec.connection.addresses"
+        hint = (
+            f"add the leader's address, {leader}, to spec.connection.addresses; if that server is down,"
+            f" {LOST_QUORUM}"
+        )
         return ServerAddressError(_DOING, f"{why}: the leader is {leader}", hint=hint)
     if answers and all(answer.lasting for answer in answers):
         return ServerAddressError(_DOING, why)
-    error = LeaderError(_DOING, why)
+    standbys = [answer for answer in answers if answer.state is NodeState.STANDBY]
+    error = LeaderError(
+        _DOING, why, hint=suggest_cause([each.leader_address for each in standbys], len(answers))
+    )
+    error.raft_index = max((each.applied_index for each in standbys), default=0)
     error.refused = bool(answers) and all(answer.refused for answer in answers)
     return error
 

@@ -4,19 +4,23 @@ from __future__ import annotations
 
 import http.client
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
-from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.calls import Reply, ask_once, call, headers
 from bao_backup.adapters.openbao.connection import ServerConnection, explain
 from bao_backup.adapters.openbao.refusals import is_unknown_token, read_refusal
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
 from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.server.nodes import OwnAnswer
 from bao_backup.core.snapshot.contents import Seal
 
 #: The error of OpenBao and Vault for an unknown wrapping token.
 _NO_MARKER = "wrapping token is not valid or does not exist"
+#: In bytes: the list of all entities of a namespace may be long.
+_LONGEST_READ = 32 << 20
 
 
 def ask_capabilities(
@@ -138,6 +142,26 @@ def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | N
     if reply.status != 200 or not isinstance(servers, list):
         return None
     return tuple(str(server.get("address", "")) for server in servers if isinstance(server, dict))
+
+
+def ask_own(connection: ServerConnection, token: str, path: str) -> OwnAnswer:
+    """One read, which the node answers itself or redirects. It is never repeated: the node is what counts.
+
+    https://openbao.org/docs/concepts/ha/ ; raises LeaderLostError.
+    """
+    doing = f"read {path} at {connection.place}"
+    sent = headers(token) | {"X-Vault-No-Request-Forwarding": "true"}
+    try:
+        with closing(connection):
+            reply = ask_once(connection, "GET", f"/v1/{path}", None, sent, limit=_LONGEST_READ)
+    except (OSError, http.client.HTTPException) as error:
+        raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
+    if reply.status != 200:
+        return OwnAnswer(reply.status, {})
+    if not (answer := reply.decode()):
+        raise LeaderLostError(doing, "it answers 200, not as OpenBao does")
+    data = answer.get("data", answer)
+    return OwnAnswer(200, data if isinstance(data, dict) else {})
 
 
 def _ask(

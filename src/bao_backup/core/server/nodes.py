@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
+from typing import NamedTuple
 
 from bao_backup.core.values import Value
 
@@ -52,3 +54,31 @@ class Node(Value, frozen=True, kw_only=True):
     leadership: str = ""
     #: The leader's address as this node knows it. It may not be configured.
     leader_address: str = ""
+
+
+class Standby(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """A member of the cluster, as far as it is known."""
+
+    #: Its Raft node id, or else its address.
+    name: str
+    #: Of its API, and the IP address that was asked. Empty if they are unknown.
+    address: str = ""
+    ip: str = ""
+    raft_address: str = ""
+    voter: bool = True
+    #: False if it was asked, and did not answer as a standby.
+    available: bool = True
+
+    def describe(self) -> str:
+        """Its name, with its address."""
+        where = self.address or self.raft_address
+        facts = [*([where] if where != self.name else []), *([] if self.voter else ["non-voter"])]
+        return f"{self.name} ({', '.join(facts)})" if facts else self.name
+
+
+class OwnAnswer(NamedTuple):
+    """One node's answer to a read that it may not forward. 307: only the leader serves it."""
+
+    status: int
+    #: The `data` of a successful answer, or all of it if it has none.
+    data: Mapping[str, object]

@@ -10,7 +10,7 @@ from bao_backup.core.errors.restore import RestoreDeniedError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError, SnapshotDeniedError
 from bao_backup.core.schedule.expiry import Lifetimes
 from bao_backup.core.server.login import LoginFacts
-from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.core.server.nodes import Leader, Node, NodeState, OwnAnswer
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.testing.server.cluster import FORCE_PATH, MARKER_PATH, RESTORE_PATH, MemoryCluster
@@ -199,6 +199,15 @@ class MemoryBao:
         self._end(fault)
         may_ask = self.cluster.allows_lookup and self._token in self.cluster.tokens
         return tuple(self.cluster.states) if may_ask else None
+
+    def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
+        """Standbys serve no reads, and the leader has no paths but those of the other methods."""
+        doing, state = f"read {path} at {node.address}", self.cluster.reported_state(node.address)
+        if login:
+            self._require_login(doing)
+        if state is NodeState.UNREACHABLE:
+            raise LeaderLostError(doing, _SAID[state])
+        return OwnAnswer({NodeState.ACTIVE: 404, NodeState.STANDBY: 307}.get(state, 503), {})
 
     def restore(self, leader: Leader, chunks: Iterator[bytes], size: int, *, force: bool) -> None:
         """Send a snapshot. It is applied after some further calls."""
