@@ -73,6 +73,7 @@ class Client:
         proxy: the proxy in a document. Empty: that of the environment. None: always connect directly.
         connect_timeout: seconds for connecting, including TLS. 0: the timeout of the request.
         keep: seconds for which an idle connection is used again. 0: each request has its own.
+        repeat: whether to send a request again if the host has just closed the kept connection.
         connect: opens each connection, in place of the first three. It returns the socket, and the HTTP proxy
             if the socket ends there.
     """
@@ -84,11 +85,13 @@ class Client:
         proxy: str | None = "",
         connect_timeout: float = 0,
         keep: float = 0,
+        repeat: bool = False,
         connect: Callable[[], tuple[socket.socket, Proxy | None]] | None = None,
         now: Callable[[], float] = time.monotonic,
     ) -> None:
         self._trust, self._proxy, self._connect = cache(trust), None if connect else proxy, connect
         self._connect_timeout, self._keep, self._now = connect_timeout, keep, now
+        self._ended = (ConnectionError, ssl.SSLEOFError) if repeat else ()
         self._idle: list[_Idle] = []
         weakref.finalize(self, _close_all, self._idle)  # nobody closes a store
 
@@ -105,7 +108,6 @@ class Client:
         *,
         timeout: float,
         limit: int = LARGEST_ANSWER,
-        repeatable: bool = False,
     ) -> HttpAnswer:
         """Send a request, and return its answer for every status.
 
@@ -116,7 +118,6 @@ class Client:
             body: the body of the request.
             timeout: seconds for each read and write, and for the whole answer from its first byte.
             limit: the size limit of the answer's body, in bytes. 0: the body is not read.
-            repeatable: whether to send it again if the host has just closed a kept connection.
 
         Raises NoAnswerError, and ConfigurationError for an invalid proxy.
         """
@@ -141,7 +142,7 @@ class Client:
         try:
             if connection := self._take(parts):
                 sent = True
-                with suppress(*((ConnectionError, ssl.SSLEOFError) if repeatable else ())):
+                with suppress(*self._ended):
                     return exchange(connection)
             connection, sent = self._open(parts, proxy, self._connect_timeout or timeout), True
             return exchange(connection)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import select
 import socket
+import ssl
 import threading
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -23,8 +24,8 @@ _OF_THE_WAY = {"connection", "transfer-encoding", "keep-alive", "proxy-connectio
 class ForwardProxy(Running):
     """Listens on loopback."""
 
-    def __init__(self, server: str) -> None:
-        """`server` is the URL of the real destination."""
+    def __init__(self, server: str, context: ssl.SSLContext | None = None) -> None:  # noqa: C901
+        """`server` is the URL of the real destination. `context`: to speak TLS with its clients."""
         parts = urlsplit(server)
         self._server_address = (parts.hostname or "", parts.port or 80)
         #: Whether it changes a bit of each large body on its way to the server.
@@ -86,7 +87,9 @@ class ForwardProxy(Running):
 
         self._http = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         self._http.daemon_threads = True
-        self.url = f"http://127.0.0.1:{self._http.server_port}"
+        if context is not None:
+            self._http.socket = context.wrap_socket(self._http.socket, server_side=True)
+        self.url = f"{'https' if context else 'http'}://127.0.0.1:{self._http.server_port}"
         self._thread = threading.Thread(target=self._http.serve_forever, args=[0.05], daemon=True)
 
     def start(self) -> None:

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import urllib.request
-
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
+from tests.adapters.storage.errors.answering import open_vendor
+from tests.contracts.storage.operations import KEY
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.ports import free_ports
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.azure.listing import read_blobs
-from bao_backup.adapters.storage.http.link import Route, _connection
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.storage import StorageUnreachableError
 
 LISTING = (
     "<ListBucketResult><Contents><Key>a</Key><LastModified>2026-01-01T00:00:00Z</LastModified>"
@@ -52,25 +52,19 @@ def test_a_private_ca(tmp_path, issuer):
         assert [each.key for each in store.list_tiers("")] == ["a"]
 
 
-@pytest.mark.parametrize(("proxy", "port"), [("http://127.0.0.1", 80), ("http://u:p@[::1]:3128", 3128)])
-def test_the_port_of_a_proxy(proxy, port):
-    """Its default is that of the proxy's scheme, not of the store's. Nothing is sent."""
-    request = urllib.request.Request("https://store.invalid/bucket")
-    assert _connection(request, Route(1, 1, proxy=proxy)).port == port
-
-
 def test_a_proxy_with_tls(tmp_path, monkeypatch):
-    """The library lists. Our own requests are refused, so the password never travels without TLS."""
+    """The library's requests and our own take it, and send the password inside its TLS."""
     monkeypatch.setenv("no_proxy", "")
     authority = Authority(tmp_path, "ours")
     with HttpServer(lambda _: HttpResponse(200, LISTING), context=authority.server_context("s3")) as proxy:
         url = proxy.url.replace("//", "//user:password@")
         target = Target(bucket="bucket", endpoint="http://127.0.0.1:9", proxy=url, max_retries=0)
         store = open_store(target, KEYS | {"caCert": authority.ca_file.read_text()})
-        assert [each.key for each in store.list_tiers("")] == ["a"]
-        with pytest.raises(StorageError, match="cannot use a proxy with https://") as raised:
-            store.exempt("a", None)
-    assert (len(proxy.requests), "password" in raised.value.message) == (1, False)
+        assert [each.key for each in store.list("")] == ["a"]
+        assert store.sweep("") == 0
+    assert [each.headers["proxy-authorization"] for each in proxy.requests] == [
+        "Basic dXNlcjpwYXNzd29yZA=="
+    ] * 2
 
 
 @pytest.mark.parametrize(("year", "listed"), [("1601", 1970), ("9999", 2200)])
@@ -84,3 +78,17 @@ def test_an_object_of_a_far_year(year, listed):
         "</Last-Modified><Content-Length>1</Content-Length></Properties></Blob></EnumerationResults>"
     )
     assert [each.modified.year for each in read_blobs(read_xml(blobs.encode())).objects] == [listed]
+
+
+@pytest.mark.parametrize("act", ["head", "sweep"])
+def test_the_error_names_the_proxy(monkeypatch: pytest.MonkeyPatch, act: str) -> None:
+    """Connection errors name the proxy, for the library's requests and for ours."""
+    proxy = f"127.0.0.1:{free_ports(1)[0]}"
+    monkeypatch.setenv("no_proxy", "")
+    monkeypatch.setenv("http_proxy", f"http://user:password@{proxy}")
+    store = open_vendor("s3", "http://store.invalid:9000", allow_insecure=True)
+    with pytest.raises(StorageUnreachableError) as raised:
+        store.head(KEY) if act == "head" else store.sweep("backups")
+    assert f"through the proxy {proxy}" in raised.value.why
+    assert "NO_PROXY" in raised.value.hint
+    assert "password" not in f"{raised.value!r} {raised.value.details}"

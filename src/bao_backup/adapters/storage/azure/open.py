@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import urllib.request
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from functools import partial
@@ -37,9 +36,8 @@ from bao_backup.adapters.storage.http.connection import (
     client_options,
     refuse_variables,
     retry_options,
-    trusting,
 )
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
+from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.adapters.storage.object_store.pages import ListingPage
@@ -53,6 +51,8 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers.azure import AZURE
 from bao_backup.core.storage.settings import check_kept
+from bao_backup.net.client import Client
+from bao_backup.net.tls import trusting
 
 #: The library would encrypt backups with this key, and they would be unreadable without it.
 INTERFERING = ("AZURE_ENCRYPTION_KEY",)
@@ -72,7 +72,7 @@ class AzureRequests(NamedTuple):
     login: AzureCredentialProvider
     translator: Translator
     target: Target
-    authorities: str
+    client: Client
 
 
 class AzureContainer(CloudStore):
@@ -135,7 +135,8 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
             # With an explicit provider, the library ignores credentials in the environment.
             credential_provider=login,
         )
-    requests = AzureRequests(account, target.bucket, login, translator, target, authorities)
+    client = client_for(target, partial(trusting, authorities, unverified=target.insecure_skip_verify))
+    requests = AzureRequests(account, target.bucket, login, translator, target, client)
     tiers = AzureTiers(account.name, target.bucket, translator, partial(_request, requests))
     place = ObjectStoreHandle(
         store,
@@ -171,9 +172,7 @@ def _fetching(
     from bao_backup.adapters.storage.credentials.request import RequestContext  # noqa: PLC0415
 
     # The token service is another server than the store: its certificate is always verified.
-    asking = RequestContext(
-        f"log in to {location}", lambda: trusting(authorities, unverified=False), translator, proxy
-    )
+    asking = RequestContext(f"log in to {location}", partial(trusting, authorities), translator, proxy)
 
     def ask_service() -> GrantedAccess:
         found = fresh()
@@ -278,23 +277,11 @@ def _url(requests: AzureRequests, key: str) -> str:
 
 
 def _ask(requests: AzureRequests, verb: str, key: str, asked: AuthorizedRequest) -> HttpAnswer:
-    target = requests.target
     granted = requests.login.current()
     url, headers = authorized(granted.access, requests.account.name, asked, datetime.now(UTC))
-    context = None
-    if url.startswith("https:"):
-        context = trusting(requests.authorities, unverified=target.insecure_skip_verify)
-    request = urllib.request.Request(  # noqa: S310 - the scheme was checked
-        url, data=asked.body if asked.method == "PUT" else None, method=asked.method, headers=dict(headers)
-    )
-    doing = requests.translator.named(verb, key)
+    doing, body = requests.translator.named(verb, key), asked.body if asked.method == "PUT" else None
     return ask(
-        request,
-        doing,
-        target.request_timeout_seconds,
-        context,
-        proxy=target.proxy,
-        connect_timeout=target.connect_timeout_seconds,
+        requests.client, doing, asked.method, url, headers, body, requests.target.request_timeout_seconds
     )
 
 

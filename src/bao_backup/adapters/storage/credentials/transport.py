@@ -7,7 +7,6 @@ answers that may hold secrets.
 
 from __future__ import annotations
 
-import urllib.request
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from socket import EAI_NONAME, gaierror
@@ -25,6 +24,7 @@ from bao_backup.core.errors.storage import (
     StorageUnreachableError,
 )
 from bao_backup.core.plain_http import is_exposed
+from bao_backup.net.client import Client
 
 T = TypeVar("T")
 #: Seconds to connect to a service of the machine. Outside of its cloud, its address may never answer.
@@ -59,8 +59,7 @@ class Transport:
                 self.asking.translator.hide(text.rpartition(" ")[2])
         try:
             self._check(url)
-            request = urllib.request.Request(url, data, texts, method=method)  # noqa: S310 - checked
-            self._last = self._ask(request)
+            self._last = self._ask(method, url, texts, data)
         except BaoBackupError as error:
             self._last = error
             raise
@@ -108,18 +107,14 @@ class Transport:
         if urlsplit(url).scheme not in ("http", "https") or (is_exposed(url) and not self._nearby):
             raise plain_http_refused(self.doing, url)
 
-    def _ask(self, request: urllib.request.Request) -> HttpAnswer:
-        asking = self.asking
-        attempt = partial(
-            ask,
-            request,
-            self.doing,
-            asking.timeout,
-            asking.context() if request.type == "https" else None,
-            through_proxy=not self._nearby,
-            proxy=asking.proxy,
-            connect_timeout=NEARBY if self._nearby and request.type == "http" else 0,
+    def _ask(self, method: str, url: str, headers: Mapping[str, str], body: bytes | None) -> HttpAnswer:
+        asking, brief = self.asking, self._nearby and url.startswith("http:")
+        client = Client(
+            asking.context,
+            proxy=None if self._nearby else asking.proxy,
+            connect_timeout=NEARBY if brief else 0,
         )
+        attempt = partial(ask, client, self.doing, method, url, headers, body, asking.timeout)
         for pause in self._pauses:
             try:
                 return attempt()

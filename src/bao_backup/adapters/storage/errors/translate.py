@@ -37,7 +37,7 @@ from bao_backup.adapters.storage.errors.signs import (
     WITHOUT_BODY,
     SignMeaning,
 )
-from bao_backup.adapters.storage.http.proxy import PROXY_HINT
+from bao_backup.adapters.storage.http.request import PROXY_HINT
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import (
     StorageDeniedError,
@@ -101,7 +101,7 @@ class Translator:
         self.hide(*secrets)
         #: Why there are no credentials. None if there are some, or if they were not needed yet.
         self.no_keys: BaoBackupError | None = None
-        #: The proxy that the library's requests go through, as `shown_proxy` names it; empty: none.
+        #: The proxy that the library's requests go through, by host and port; empty: none.
         self.proxy = ""
         #: How to avoid the login of a person, if the credentials are from one.
         self.other_login = ""

@@ -30,8 +30,8 @@ from bao_backup.adapters.storage.http.connection import (
     refuse_variables,
     retry_options,
     split_endpoint,
-    trusting,
 )
+from bao_backup.adapters.storage.http.request import client_for
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
 from bao_backup.adapters.storage.object_store.lost_answers import write_once
@@ -42,6 +42,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectChangedError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
+from bao_backup.net.tls import trusting
 
 SERVICE = "https://storage.googleapis.com"
 #: The library would look for a key in these variables, and fail without one.
@@ -123,9 +124,7 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
     )
     translator = Translator(location, STORE)
     # The token service is another server than the store: its certificate is always verified.
-    asking = RequestContext(
-        f"log in to {location}", lambda: trusting(authorities, unverified=False), translator, target.proxy
-    )
+    asking = RequestContext(f"log in to {location}", partial(trusting, authorities), translator, target.proxy)
     login = GoogleCredentialProvider(lambda: fetch(fresh(), asking), translator)
     with translator.doing("open"):
         store = GCSStore(
@@ -138,7 +137,7 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
     trust = partial(trusting, authorities, unverified=target.insecure_skip_verify)
     uploads = GcsUploads(endpoint, login, translator, target, trust)
 
-    reader = BucketReader(endpoint, login, translator, target, trust)
+    reader = BucketReader(endpoint, login, translator, target, client_for(target, trust))
 
     # A translator remembers a failed login, and that of holds must not explain other errors.
     apart = Translator(location, STORE)

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import ssl
-import urllib.request
-from collections.abc import Callable
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.errors.translate import Translator
@@ -12,6 +9,7 @@ from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvi
 from bao_backup.adapters.storage.http.request import HttpAnswer, ask
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.core.documents.target import Target
+from bao_backup.net.client import Client
 
 
 class BucketReader(NamedTuple):
@@ -22,7 +20,7 @@ class BucketReader(NamedTuple):
     login: GoogleCredentialProvider
     translator: Translator
     target: Target
-    context: Callable[[], ssl.SSLContext]
+    client: Client
 
     def get(self, verb: str, path: str) -> HttpAnswer:
         """Get the resource at `path`. `verb` is the action, for errors. Raises StorageError."""
@@ -34,20 +32,10 @@ class BucketReader(NamedTuple):
 
     def _send(self, verb: str, path: str, body: bytes | None = None) -> HttpAnswer:
         typed = {"Content-Type": "application/json"} if body else {}
-        request = urllib.request.Request(  # noqa: S310 - the scheme was checked: http or https
-            f"{self.service}/{path}",
-            headers={"Authorization": f"Bearer {self.login.current().token}", **typed},
-            data=body,
-            method="PATCH" if body else "GET",
-        )
-        answer = ask(
-            request,
-            self.translator.named(verb),
-            self.target.request_timeout_seconds,
-            self.context() if self.service.startswith("https:") else None,
-            proxy=self.target.proxy,
-            connect_timeout=self.target.connect_timeout_seconds,
-        )
+        headers = {"Authorization": f"Bearer {self.login.current().token}", **typed}
+        doing, timeout = self.translator.named(verb), self.target.request_timeout_seconds
+        method, url = "PATCH" if body else "GET", f"{self.service}/{path}"
+        answer = ask(self.client, doing, method, url, headers, body, timeout)
         if answer.status >= 300:
             raise self.translator.answered(answer.status, answer.text, verb, "", answer.headers)
         return answer

@@ -12,10 +12,11 @@ import hashlib
 import re
 import secrets
 import ssl
-import urllib.request
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from datetime import UTC, datetime
+from functools import cache
+from math import inf
 from typing import NamedTuple
 from urllib.parse import parse_qs, quote, urlsplit
 
@@ -24,8 +25,7 @@ import msgspec
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.parts import QUANTUM, UploadPart, multipart, parts
 from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvider
-from bao_backup.adapters.storage.http.link import Link
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
+from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
@@ -33,6 +33,7 @@ from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.options import LockMode
+from bao_backup.net.client import Client
 
 #: The largest object.
 LARGEST = 5 * 1024**4
@@ -66,8 +67,8 @@ class CreatedObject(msgspec.Struct, rename="camel"):
 class _Session(NamedTuple):
     key: str
     url: str
-    #: The context of all requests.
-    link: Link
+    #: It keeps one connection for all parts.
+    link: Client
 
 
 class GcsUploads:
@@ -86,13 +87,12 @@ class GcsUploads:
         self._login = login
         self._translator = translator
         self._target = target
-        self._trust = context
-        self._context: ssl.SSLContext | None = None
+        self._trust = cache(context)
 
     def put(self, key: str, chunks: Iterator[bytes]) -> CreatedObject:
         """Upload in parts, with one of them in memory. After an error, nothing becomes visible."""
         about, digest, made = self._about(datetime.now(UTC)), hashlib.md5(usedforsecurity=False), None
-        with Link() as link:
+        with closing(client_for(self._target, self._trust, keep=inf)) as link:
             session = call_with_retries(lambda: self._begin(key, about, link), self._target)
             try:
                 for part in parts(chunks, max(self._target.part_size // QUANTUM, 1) * QUANTUM):
@@ -184,7 +184,7 @@ class GcsUploads:
             self._ask("DELETE", f"{self._service}/storage/v1/b/{bucket}/o/{quote(key, safe='')}{query}", key)
         raise error
 
-    def _begin(self, key: str, about: Mapping[str, object], link: Link) -> _Session:
+    def _begin(self, key: str, about: Mapping[str, object], link: Client) -> _Session:
         url = self._url(f"uploadType=resumable&name={quote(key, safe='')}")
         headers = {
             "Content-Type": "application/json",
@@ -271,25 +271,12 @@ class GcsUploads:
         key: str,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
-        link: Link | None = None,
+        link: Client | None = None,
     ) -> HttpAnswer:
-        if self._context is None and url.startswith("https:"):
-            self._context = self._trust()
         kind = {} if body is None else {"Content-Type": "application/octet-stream"}
         sent = {"Authorization": f"Bearer {self._login.current().token}", **kind, **(headers or {})}
-        request = urllib.request.Request(  # noqa: S310 - the scheme was checked: http or https
-            url, data=body, headers=sent, method=method
-        )
-        target = self._target
-        return ask(
-            request,
-            self._doing(key),
-            target.request_timeout_seconds,
-            self._context,
-            proxy=target.proxy,
-            connect_timeout=target.connect_timeout_seconds,
-            link=link,
-        )
+        client, timeout = link or client_for(self._target, self._trust), self._target.request_timeout_seconds
+        return ask(client, self._doing(key), method, url, sent, body, timeout)
 
     def _doing(self, key: str) -> str:
         return self._translator.named("upload", key)

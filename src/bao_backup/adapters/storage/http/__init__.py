@@ -1,5 +1,4 @@
-"""HTTP requests of our own, beside the storage library: connections and retries.
+"""HTTP requests of our own, beside the storage library: options, errors and retries.
 
-Never sends a request to object storage itself; identity services and single calls are what it is for.
-Start with `request`.
+They go to identity services, and to stores for what the library cannot do. Start with `request`.
 """

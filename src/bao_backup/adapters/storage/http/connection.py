@@ -8,11 +8,12 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, urlsplit
 
-from bao_backup.adapters.storage.http.proxy import proxy_for
 from bao_backup.adapters.storage.http.retry import LONGEST
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.plain_http import is_exposed
+from bao_backup.net.proxy import proxy_for
+from bao_backup.net.tls import trusting as trusting  # noqa: PLC0414
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
@@ -76,7 +77,7 @@ def client_options(target: Target, endpoint: str, authorities: str) -> ClientCon
     if authorities:
         client["root_certificate"] = authorities
     if proxy := proxy_for(endpoint, target.proxy):
-        client["proxy_url"] = proxy
+        client["proxy_url"] = proxy.url
     elif host := _host_without_proxy(endpoint):
         client["proxy_url"], client["proxy_excludes"] = NOWHERE, host
     return client
@@ -123,17 +124,3 @@ def checked_authorities(authorities: str, doing: str) -> str:
         except (ssl.SSLError, ValueError) as error:
             raise ConfigurationError(doing, "it holds no usable PEM certificate") from error
     return authorities
-
-
-def trusting(authorities: str, *, unverified: bool) -> ssl.SSLContext:
-    """A TLS context that trusts these CAs, and the system's or those in SSL_CERT_FILE. It takes 20 ms."""
-    context = ssl.create_default_context()
-    # As the library does, with every version of Python: trust an intermediate CA, and one without key usage.
-    context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
-    context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
-    if authorities:
-        context.load_verify_locations(cadata=authorities)
-    if unverified:
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
-    return context

@@ -4,22 +4,6 @@ from __future__ import annotations
 
 from urllib.parse import urlsplit
 
-from bao_backup.net import proxy as rules
-
-#: What to do when no answer comes through a proxy.
-PROXY_HINT = "check the proxy, or add the store to NO_PROXY to connect directly"
-
-
-def proxy_for(url: str, configured: str = "") -> str:
-    """The URL of the proxy. Empty for a direct connection.
-
-    Args:
-        url: the URL of the request.
-        configured: the proxy in the target. Empty: use HTTPS_PROXY, HTTP_PROXY or ALL_PROXY.
-    """
-    proxy = rules.proxy_for(url, configured)
-    return proxy.url if proxy else ""
-
 
 def is_plain(proxy: str) -> bool:
     """Whether our own requests can take this route: they speak only plain HTTP to a proxy."""

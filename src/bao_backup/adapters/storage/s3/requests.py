@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 import ssl
-import urllib.request
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.kept_link import KeptLink
 from bao_backup.adapters.storage.http.request import HttpAnswer, ask
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.adapters.storage.s3.identity import Keys
 from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.net.client import Client
 
 #: The XML namespace of requests. Answers are read without it.
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 _NO_STORE = "set the target's endpoint to the address of the store's S3 API"
+#: Seconds for which an idle connection is trusted. Later, a firewall may have dropped it without a word.
+_IDLE = 2.0
 
 
 class Bucket(NamedTuple):
@@ -42,8 +42,13 @@ class S3Requests:
         self._bucket = bucket
         self._keys = keys
         self._translator = translator
-        self._context: ssl.SSLContext | None = None
-        self._link = KeptLink()
+        self._client = Client(
+            bucket.context,
+            proxy=bucket.proxy,
+            connect_timeout=bucket.connect_timeout,
+            keep=_IDLE,
+            repeat=True,
+        )
 
     def ask(
         self,
@@ -97,25 +102,12 @@ class S3Requests:
         headers: Mapping[str, str] | None = None,
     ) -> HttpAnswer:
         """Return the answer for every status. Raises StorageError if there is no answer."""
-        if self._context is None and self._bucket.url.startswith("https:"):
-            self._context = self._bucket.context()
         parts = urlsplit(self._bucket.url)
         path = parts.path + (f"/{_escape(key, '/')}" if key else "/")
         arguments = "&".join(f"{_escape(name)}={_escape(query[name])}" for name in sorted(query))
         url = f"{parts.scheme}://{parts.netloc}{path}?{arguments}"
         signed = sign(self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region)
-        request = urllib.request.Request(url, body or None, signed, method=method)  # noqa: S310 - http or https
-        doing = self._translator.named(verb, key)
-        send = partial(
-            ask,
-            request,
-            doing,
-            timeout,
-            self._context,
-            proxy=self._bucket.proxy,
-            connect_timeout=self._bucket.connect_timeout,
-        )
-        return self._link.ask(lambda link: send(link=link), timeout)
+        return ask(self._client, self.named(verb, key), method, url, signed, body or None, timeout)
 
 
 def _escape(text: str, safe: str = "") -> str:

@@ -15,7 +15,6 @@ import msgspec
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.connection import trusting
 from bao_backup.adapters.storage.s3.endpoints import amazon_url
 from bao_backup.adapters.storage.s3.identity import REMEDY, Keys, choose_identity
 from bao_backup.adapters.storage.s3.open import authorities_of
@@ -24,6 +23,7 @@ from bao_backup.adapters.storage.s3.token_services import fetch
 from bao_backup.adapters.storage.server_logins.hints import with_hint
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.target import Target
+from bao_backup.net.tls import trusting
 
 #: The region of the token service without a region in its name.
 GLOBAL_REGION = "us-east-1"
@@ -59,7 +59,7 @@ def _keys(region: str, doing: str) -> Keys:
     """The keys of the environment's identity, never those of a store."""
     translator = Translator(doing)
     authorities = authorities_of({}, os.environ)
-    asking = RequestContext(doing, lambda: trusting(authorities, unverified=False), translator)
+    asking = RequestContext(doing, partial(trusting, authorities), translator)
     with with_hint(REMEDY, _REMEDY):
         identity = choose_identity(Target(), {}, os.environ.get("AWS_REGION") or region, os.environ, doing)
         if isinstance(identity, Keys):

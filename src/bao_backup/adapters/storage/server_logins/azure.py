@@ -20,11 +20,11 @@ from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.credentials.transport import Transport
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.connection import trusting
 from bao_backup.adapters.storage.server_logins.hints import with_hint
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import find_credentials
+from bao_backup.net.tls import trusting
 
 _REMEDY = "give the machine a managed identity, or the pod a workload identity"
 _INSTANCE = "/metadata/instance/compute?api-version=2021-02-01&format=json"
@@ -47,7 +47,7 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
     names = ("AZURE_CLIENT_ID", "AZURE_TENANT_ID")
     given = find_credentials({name: os.environ[name] for name in names if name in os.environ})
     translator = Translator(doing)
-    asking = RequestContext(doing, lambda: trusting("", unverified=False), translator)
+    asking = RequestContext(doing, trusting, translator)
     # With a slash after the resource, the token's audience is the resource, letter by letter.
     resource = Resource(auth.audience, f"{auth.audience}/.default")
     with with_hint(REMEDY, _REMEDY):

@@ -17,9 +17,9 @@ from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.identity import Machine, ServiceAccount, choose_identity
 from bao_backup.adapters.storage.gcs.request import GoogleRequest
 from bao_backup.adapters.storage.gcs.token_services import ask_machine, refreshed
-from bao_backup.adapters.storage.http.connection import trusting
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.storage import StorageLoginError
+from bao_backup.net.tls import trusting
 
 #: The lifetime of a token that a key signs, in seconds: what a role accepts by default.
 _LIFE = 900
@@ -40,7 +40,7 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
             claims = {"sub": identity.email, "aud": f"vault/{auth.role}", "exp": ends}
             return {"jwt": jwt.encode(identity.signer, claims).decode()}
         case Machine():
-            asking = RequestContext(doing, lambda: trusting("", unverified=False), Translator(doing))
+            asking = RequestContext(doing, trusting, Translator(doing))
             return {"jwt": ask_machine(identity, asking, partial(_of_machine, auth.role), _REMEDY)}
         case _:
             why = f"{identity.in_words} has no token for a server"

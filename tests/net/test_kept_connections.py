@@ -2,45 +2,43 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
-from urllib.request import Request
 
 import pytest
 from tests.harness.http_server import HANG_UP, HttpResponse, HttpServer
 
-from bao_backup.adapters.storage.http.kept_link import IDLE, KeptLink
-from bao_backup.adapters.storage.http.request import ask
-from bao_backup.core.errors.storage import StorageUnavailableError
+from bao_backup.net.client import Client, NoAnswerError
 
 FINE = HttpResponse(200, "fine")
+IDLE = 2
+
+
+def _client(now=lambda: 0, *, repeat=True):
+    return Client(proxy=None, keep=IDLE, repeat=repeat, now=now)
 
 
 def _get(kept, url, timeout=60):
-    send = partial(ask, Request(url), "read", timeout, through_proxy=False)
-    return kept.ask(lambda link: send(link=link), timeout).text
+    return kept.request("GET", url, timeout=timeout).text
 
 
-@pytest.mark.parametrize(
-    ("pause", "timeout", "connections"), [(0, 60, 1), (IDLE - 0.1, 60, 1), (IDLE, 60, 2), (0, 30, 2)]
-)
-def test_a_connection_is_shared_for_a_moment(pause, timeout, connections):
-    """And only by requests with the same timeout, which belongs to the socket."""
+@pytest.mark.parametrize(("pause", "connections"), [(0, 1), (IDLE - 0.1, 1), (IDLE, 2)])
+def test_a_connection_is_shared_for_a_moment(pause, connections):
+    """Later, a firewall may have dropped it."""
     now = 0
-    kept = KeptLink(lambda: now)
+    kept = _client(lambda: now)
     with HttpServer(lambda _: FINE) as server:
         assert _get(kept, server.url) == "fine"
         now += pause
-        assert _get(kept, server.url, timeout) == "fine"
+        assert _get(kept, server.url) == "fine"
         assert server.connections == connections
 
 
 def test_a_request_that_meets_the_end_of_a_kept_connection_is_sent_again():
     """Once: a new connection that fails is the host's failure."""
     answers = iter([FINE, HANG_UP, FINE, HANG_UP, HANG_UP])
-    kept = KeptLink(lambda: 0)
+    kept = _client()
     with HttpServer(lambda _: next(answers)) as server:
         assert [_get(kept, server.url) for _ in range(2)] == ["fine", "fine"]
-        with pytest.raises(StorageUnavailableError):
+        with pytest.raises(NoAnswerError):
             _get(kept, server.url)
         assert (len(server.requests), server.connections) == (5, 3)
 
@@ -48,31 +46,37 @@ def test_a_request_that_meets_the_end_of_a_kept_connection_is_sent_again():
 @pytest.mark.parametrize(("status", "connections"), [(404, 1), (429, 2), (503, 2)])
 def test_a_retry_may_reach_another_node(status, connections):
     """A balancer chooses one for each connection."""
-    kept = KeptLink(lambda: 0)
+    kept = _client()
     with HttpServer(lambda _: HttpResponse(status)) as server:
         for _ in range(2):
             _get(kept, server.url)
         assert server.connections == connections
 
 
+def test_a_write_is_never_sent_twice():
+    """Not even if it meets the end of a kept connection."""
+    answers, kept = iter([FINE, HANG_UP]), _client(repeat=False)
+    with HttpServer(lambda _: next(answers)) as server:
+        _get(kept, server.url)
+        with pytest.raises(NoAnswerError) as raised:
+            _get(kept, server.url)
+    assert (len(server.requests), raised.value.sent) == (2, True)
+
+
 def test_a_timeout_is_not_waited_for_twice():
     """Retries are the caller's decision."""
-    kept, tries = KeptLink(lambda: 0), []
-
-    def stall(link):
-        tries.append(link)
-        raise StorageUnavailableError("read", "no answer") from TimeoutError()
-
-    with HttpServer(lambda _: FINE) as server:
+    kept, ended = _client(), threading.Event()
+    with HttpServer(lambda request: (request.path == "/" or ended.wait(60)) and FINE) as server:
         _get(kept, server.url)
-        with pytest.raises(StorageUnavailableError):
-            kept.ask(stall, 60)
-    assert len(tries) == 1
+        with pytest.raises(NoAnswerError, match="in time"):
+            _get(kept, f"{server.url}/stall", 0.2)
+        ended.set()
+        assert server.connections == 1
 
 
 def test_threads_get_their_own_answers():
     """Two requests that are under way at once never share a connection."""
-    both, kept = threading.Barrier(2, timeout=60), KeptLink(lambda: 0)
+    both, kept = threading.Barrier(2, timeout=60), _client()
 
     def answer(request):
         both.wait()

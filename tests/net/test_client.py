@@ -6,17 +6,17 @@ import socket
 import ssl
 import threading
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from http.client import HTTPException
 from pathlib import Path
 
 import pytest
 from tests.adapters.scripted import DRIPPING
 from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpResponse, HttpServer
 
-from bao_backup.adapters.storage.http.request import LARGEST_ANSWER, ask
-from bao_backup.core.errors.storage import StorageUnavailableError, StorageUnreachableError
+from bao_backup.net.client import LARGEST_ANSWER, Client, NoAnswerError
 
 Act = Callable[[socket.socket], None]
 
@@ -40,8 +40,7 @@ def serving(act: Act, context: ssl.SSLContext | None = None) -> Iterator[str]:
 
 def asked(url: str, timeout: float = 60, context: ssl.SSLContext | None = None, **options: float) -> bytes:
     """The body of the answer."""
-    request = urllib.request.Request(url)
-    return ask(request, "ask it", timeout, context, through_proxy=False, **options).body  # type: ignore[arg-type]
+    return Client(lambda: context, proxy=None, **options).request("GET", url, timeout=timeout).body
 
 
 def saying(text: bytes, *more: bytes, between: float = 0) -> Act:
@@ -99,9 +98,11 @@ def test_an_answer_on_a_connection_that_stays_open() -> None:
     ],
 )
 def test_a_part_of_an_answer_is_none(answer: bytes) -> None:
-    """An incomplete answer is an error that can be retried."""
-    with serving(saying(answer)) as url, pytest.raises(StorageUnavailableError):
+    """An incomplete answer is an error, and the request may have had its effect."""
+    with serving(saying(answer)) as url, pytest.raises(NoAnswerError) as raised:
         asked(url)
+    assert isinstance(raised.value.cause, HTTPException)
+    assert raised.value.sent
 
 
 @pytest.mark.parametrize("part", DRIPPING)
@@ -110,16 +111,16 @@ def test_an_answer_that_drips(part: str) -> None:
     drops = saying(*DRIPPING[part], between=0.1)
     with serving(drops) as url:
         begun = time.monotonic()
-        with pytest.raises(StorageUnavailableError):
+        with pytest.raises(NoAnswerError, match="in time"):
             asked(url, timeout=0.5)
         assert time.monotonic() - begun < 10
 
 
-def test_an_endless_answer_is_cut() -> None:
+def test_an_endless_answer_is_refused() -> None:
     """An answer above the size limit is not read."""
     endless = saying(b"HTTP/1.1 200 OK\r\n\r\n", *[b"x" * (1 << 20)] * 20)
-    with serving(endless) as url:
-        assert len(asked(url, timeout=30)) == LARGEST_ANSWER
+    with serving(endless) as url, pytest.raises(NoAnswerError, match=f"limit of {LARGEST_ANSWER} bytes"):
+        asked(url)
 
 
 def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
@@ -128,8 +129,9 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listening:  # connected by the system, never accepted
         url = f"https://127.0.0.1:{listening.getsockname()[1]}/"
         begun = time.monotonic()
-        with pytest.raises((StorageUnavailableError, StorageUnreachableError)):
+        with pytest.raises(NoAnswerError, match="in time") as raised:
             asked(url, 60, context, connect_timeout=0.3)
+        assert not raised.value.sent
         assert time.monotonic() - begun < 30
 
     def late(to: socket.socket) -> None:
@@ -138,3 +140,19 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
 
     with serving(late) as url:
         assert asked(url, 60, connect_timeout=0.3) == b"body"
+
+
+def test_a_request_is_sent_as_it_is():
+    """A signature covers the URL. A redirect is an answer like any other."""
+    target = "/a/../b%2f%7e?z=%2b&a"
+    with HttpServer(lambda _: HttpResponse(307, headers={"Location": "/elsewhere"})) as server:
+        assert Client().request("PUT", server.url + target, body=b"body", timeout=60).status == 307
+    assert [(each.target, each.body) for each in server.requests] == [(target, b"body")]
+
+
+@pytest.mark.parametrize(("path", "headers"), [("/a secret", {}), ("/", {"Token": "secret\nmore"})])
+def test_an_invalid_request_is_not_repeated_in_the_error(path, headers):
+    """The library's own error quotes it."""
+    with HttpServer(lambda _: HttpResponse()) as server, pytest.raises(NoAnswerError) as raised:
+        Client().request("GET", server.url + path, headers, timeout=60)
+    assert "secret" not in f"{raised.value} {raised.value.__cause__} {raised.value.__context__}"

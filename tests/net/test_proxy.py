@@ -1,0 +1,145 @@
+"""The choice of a proxy, with the rules of all programs that read the variables."""
+
+from __future__ import annotations
+
+import pytest
+from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.proxies.forward_proxy import ForwardProxy
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.net.client import Client, NoAnswerError
+from bao_backup.net.proxy import proxy_for, read_proxy
+
+PROXY = "http://proxy.example:3128"
+NAMES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
+
+
+@pytest.fixture(autouse=True)
+def no_proxies(monkeypatch: pytest.MonkeyPatch) -> None:
+    """None of this machine's own."""
+    for name in NAMES:
+        monkeypatch.delenv(name, raising=False)
+        monkeypatch.delenv(name.upper(), raising=False)
+
+
+@pytest.mark.parametrize(
+    ("excluded", "url", "direct"),
+    [
+        ("", "https://s3.example", False),
+        ("*", "https://s3.example", True),
+        ("s3.example", "https://s3.example", True),
+        ("example", "https://s3.example", True),
+        (".example", "https://s3.example", True),
+        ("*.example", "https://s3.example", True),
+        ("*.example", "https://s3.example.", True),
+        ("ample", "https://s3.example", False),
+        ("S3.Example", "https://s3.example:9000", True),
+        ("s3.example:9000", "https://s3.example:9000", True),
+        ("s3.example:9000", "https://s3.example", False),
+        ("s3.example:443", "https://s3.example", True),
+        ("10.0.0.5", "http://10.0.0.5:9000", True),
+        ("10.0.0.5:9000", "http://10.0.0.5:9000", True),
+        ("10.0.0.0/8", "http://10.0.0.5:9000", True),
+        ("10.0.0.0/8", "http://11.0.0.5:9000", False),
+        ("10.0.0.0/8", "https://s3.example", False),
+        ("[fd00::1]:9000", "http://[fd00::1]:9000", True),
+        ("fd00::1", "http://[fd00::1]:9000", True),
+        ("fd00::/8", "http://[fd00::1]:9000", True),
+        ("other, s3.example", "https://s3.example", True),
+        ("other s3.example", "https://s3.example", True),
+    ],
+)
+@pytest.mark.parametrize("of_the_target", [False, True])
+def test_excluded(
+    monkeypatch: pytest.MonkeyPatch, excluded: str, url: str, direct: bool, of_the_target: bool
+) -> None:
+    """NO_PROXY in all of its forms, for the environment's proxy and for the target's own."""
+    monkeypatch.setenv("NO_PROXY", excluded)
+    if not of_the_target:
+        monkeypatch.setenv("HTTPS_PROXY", PROXY)
+        monkeypatch.setenv("HTTP_PROXY", PROXY)
+    proxy = proxy_for(url, PROXY if of_the_target else "")
+    assert (proxy and proxy.url) == (None if direct else PROXY)
+
+
+def test_the_environments(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each scheme has its variable. ALL_PROXY is the default, and a proxy's scheme is optional."""
+    monkeypatch.setenv("HTTPS_PROXY", "secure.example:1")
+    monkeypatch.setenv("ALL_PROXY", PROXY)
+    assert proxy_for("https://s3.example").url == "http://secure.example:1"
+    assert proxy_for("http://s3.example").url == PROXY
+    assert proxy_for("http://s3.example", all_proxy=False) is None
+
+
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        ("http://user:secret@proxy.example:3128", "proxy.example:3128"),
+        ("user:secret@proxy", "proxy:80"),
+        ("https://user:secret@[::1]", "[::1]:443"),
+        ("socks5h://user:secret@proxy", "proxy:1080"),
+    ],
+)
+def test_a_password_is_not_shown(url, shown):
+    """Errors name a proxy by its host and port, whose default is that of the proxy's scheme."""
+    proxy = read_proxy("HTTPS_PROXY", url)
+    assert (str(proxy), "secret" in repr(proxy)) == (shown, False)
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "ftp://a:secret@proxy",
+        "http://a:secret/x@proxy",
+        "http://secret:1#2@proxy",
+        "http://[secret",
+        "http://",
+    ],
+)
+def test_an_invalid_proxy(url, monkeypatch):
+    """The error names the variable, and nothing of its value."""
+    monkeypatch.setenv("HTTPS_PROXY", url)
+    with pytest.raises(ConfigurationError, match="HTTPS_PROXY") as raised:
+        proxy_for("https://s3.example")
+    assert "secret" not in f"{raised.value.message} {raised.value.__context__}"
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("proxy_has_tls", [False, True])
+def test_through_an_http_proxy(scheme, proxy_has_tls, tmp_path):
+    """Only the proxy knows the name. Through a tunnel, the host never sees the proxy's password."""
+    authority = Authority(tmp_path)
+    of_host = authority.server_context("host", ("host.test",)) if scheme == "https" else None
+    of_proxy = authority.server_context("proxy") if proxy_has_tls else None
+    with (
+        HttpServer(lambda _: HttpResponse(200, "x" * 100_000), context=of_host) as host,
+        ForwardProxy(host.url, of_proxy) as proxy,
+    ):
+        client = Client(authority.client_context, proxy=proxy.url.replace("//", "//me:secret@"), keep=60)
+        answers = [client.request("GET", f"{scheme}://host.test:1/a", timeout=60) for _ in range(2)]
+        client.close()
+    assert [len(each.body) for each in answers] == [100_000] * 2
+    assert proxy.asked == ([("CONNECT", "host.test:1")] if of_host else [("GET", "host.test:1")] * 2)
+    assert host.requests[0].headers["host"] == "host.test:1"
+    assert not of_host or "proxy-authorization" not in host.requests[0].headers
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_proxy_that_is_not_trusted_gets_no_password(scheme, tmp_path):
+    """Its certificate is verified like any other."""
+    with HttpServer(lambda _: HttpResponse(), context=Authority(tmp_path).server_context("proxy")) as proxy:
+        client = Client(proxy=proxy.url.replace("//", "//me:secret@"))
+        with pytest.raises(NoAnswerError, match=f"does not verify, through the proxy 127.0.0.1:{proxy.port}"):
+            client.request("GET", f"{scheme}://host.test/", timeout=60)
+    assert not proxy.requests
+
+
+def test_a_proxy_that_opens_no_tunnel():
+    """The error has its status."""
+    with (
+        HttpServer(lambda _: HttpResponse(407)) as proxy,
+        pytest.raises(NoAnswerError, match="407") as raised,
+    ):
+        Client(proxy=proxy.url).request("GET", "https://host.test/", timeout=60)
+    assert not raised.value.sent
