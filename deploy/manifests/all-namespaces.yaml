@@ -570,8 +570,11 @@ spec:
     expression: '["^.*-root-token$","^.*-unseal-key$","^.*-tls-.*$"]'
   - name: kind
     expression: request.resource.resource
+  - name: otherRevisions
+    expression: '["^registry[.]example/bao-backup[:@][^/]+$"]'
   - name: isJob
-    expression: variables.kind == 'jobs' && request.operation != 'DELETE'
+    expression: variables.kind == 'jobs' && (request.operation == 'CREATE' || request.operation == 'UPDATE' && object.spec.template
+      != oldObject.spec.template)
   - name: pod
     expression: 'variables.isJob ? object.spec.template.spec : dyn({})'
   - name: container
@@ -604,9 +607,9 @@ spec:
   - expression: '!variables.isJob || (variables.pod.serviceAccountName.matches(''-(backup|restore)-serviceaccount$'')
       || variables.serviceAccounts.exists(each, variables.pod.serviceAccountName.matches(each)))'
     message: expected a ServiceAccount of runs, or one that the installation allows (allowed.serviceAccounts)
-  - expression: '!variables.isJob || (variables.pod.containers.size() == 1 && variables.images.exists(each, variables.container.image.matches(each))
-      && variables.container.?command.orValue([]).size() == 0 && variables.container.?args.orValue([''''])[0] in
-      [''backup'', ''restore'', ''check'', ''scrub'', ''prune'', ''copy'', ''drill''])'
+  - expression: '!variables.isJob || (variables.pod.containers.size() == 1 && (variables.images + variables.otherRevisions).exists(each,
+      variables.container.image.matches(each)) && variables.container.?command.orValue([]).size() == 0 && variables.container.?args.orValue([''''])[0]
+      in [''backup'', ''restore'', ''check'', ''scrub'', ''prune'', ''copy'', ''drill''])'
     message: expected one container, with an image that the installation allows, and a command of runs
   - expression: '!variables.isJob || variables.pod.?initContainers.orValue([]).size() == 0 || (variables.container.?args.orValue([''''])[0]
       == ''drill'' && variables.pod.initContainers.size() == 1 && variables.pod.initContainers.all(each, variables.images.exists(allowed,

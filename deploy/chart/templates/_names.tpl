@@ -131,3 +131,14 @@ each.mountPath.matches('^(/([^/.]|[.][^/.]|[.][.][^/])[^/]*)+/?$') && (each.moun
 - {name: endpoints, expression: {{ include "bao-backup.patterns" $allowed.endpoints | squote }}}
 - {name: refusedSecrets, expression: {{ include "bao-backup.patterns" (concat (list "*-root-token" "*-unseal-key" "*-tls-*") $allowed.refusedSecrets) | squote }}}
 {{- end -}}
+
+{{/*
+The images that a manager of another revision may give its runs, as regular expressions in a list of CEL. A rollback
+applies a policy that was rendered before the later image was known, so each tag and digest of the repository counts.
+*/}}
+{{- define "bao-backup.otherRevisions" -}}
+{{- $image := default (include "bao-backup.image" .) .Values.run.image -}}
+{{- $repository := regexReplaceAll "(:[^/@]+)?(@[^/]+)?$" $image "" -}}
+{{- $earlier := include "bao-backup.patterns" (include "bao-backup.earlierImages" . | fromJsonArray) | fromJsonArray -}}
+{{- prepend $earlier (printf "^%s[:@][^/]+$" (replace "." "[.]" $repository)) | toJson -}}
+{{- end -}}

@@ -46,3 +46,35 @@ The namespaces of the installed managers, as a JSON list; empty: all of them. Wi
 {{- toJson $namespaces -}}
 {{- end -}}
 {{- end -}}
+
+{{/*
+The images of runs that the managers before this upgrade use, as a JSON list, newest first. While a rollout is
+unfinished, those before it still count. Empty without an API server.
+*/}}
+{{- define "bao-backup.earlierImages" -}}
+{{- $found := list -}}
+{{- if and .Release.IsUpgrade .Values.admission.enabled -}}
+{{- $image := default (include "bao-backup.image" .) .Values.run.image -}}
+{{- $selector := include "bao-backup.selector" . | fromYaml -}}
+{{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items -}}
+{{- if deepEqual .spec.selector.matchLabels $selector -}}
+{{- $container := first .spec.template.spec.containers -}}
+{{- $installed := "" -}}
+{{- range $container.args -}}
+{{- if hasPrefix "--image=" . -}}{{- $installed = trimPrefix "--image=" . -}}{{- end -}}
+{{- end -}}
+{{- $found = append $found $installed -}}
+{{- $updated := int (dig "status" "updatedReplicas" 0 .) -}}
+{{- $current := eq (int (dig "status" "observedGeneration" 0 .)) (int .metadata.generation) -}}
+{{- $rolledOut := and $current (gt $updated 0) (eq $updated (int (dig "status" "replicas" 0 .))) -}}
+{{- range $container.env -}}
+{{- if and (eq .name "BAO_BACKUP_EARLIER_IMAGE") (or (eq $installed $image) (not $rolledOut)) -}}
+{{- $found = concat $found (splitList " " .value) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- $found = without $found $image "" | uniq -}}
+{{- end -}}
+{{- toJson $found -}}
+{{- end -}}

@@ -182,8 +182,13 @@ spec:
   {{- include "bao-backup.allowed" . | nindent 2 }}
   - name: kind
     expression: request.resource.resource
+  - name: otherRevisions
+    expression: {{ include "bao-backup.otherRevisions" . | squote }}
+  # A pod is judged when it is made or changed: a run may be finished under the rules of another revision.
   - name: isJob
-    expression: variables.kind == 'jobs' && request.operation != 'DELETE'
+    expression: >-
+      variables.kind == 'jobs' && (request.operation == 'CREATE' ||
+      request.operation == 'UPDATE' && object.spec.template != oldObject.spec.template)
   - name: pod
     expression: "variables.isJob ? object.spec.template.spec : dyn({})"
   - name: container
@@ -224,7 +229,7 @@ spec:
     message: expected a ServiceAccount of runs, or one that the installation allows (allowed.serviceAccounts)
   - expression: >-
       !variables.isJob || (variables.pod.containers.size() == 1 &&
-      variables.images.exists(each, variables.container.image.matches(each)) &&
+      (variables.images + variables.otherRevisions).exists(each, variables.container.image.matches(each)) &&
       variables.container.?command.orValue([]).size() == 0 &&
       variables.container.?args.orValue([''])[0] in ['backup', 'restore', 'check', 'scrub', 'prune', 'copy', 'drill'])
     message: expected one container, with an image that the installation allows, and a command of runs

@@ -96,6 +96,11 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        {{- with include "bao-backup.earlierImages" . | fromJsonArray }}
+        # A variable: the image of an earlier release does not know the option.
+        - name: BAO_BACKUP_EARLIER_IMAGE
+          value: {{ join " " . | quote }}
+        {{- end }}
         {{- if .Values.notify.secret }}
         # A variable, so that `bao-backup notify test` in the pod finds the receivers, too.
         - name: BAO_BACKUP_NOTIFY_FILE

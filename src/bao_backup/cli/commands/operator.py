@@ -42,6 +42,14 @@ ends the manager within seconds. Runs are Jobs, and continue.
 )
 @click.option("--image", required=True, metavar="IMAGE", help="Image of the runs: the image of this program.")
 @click.option(
+    "--earlier-image",
+    "earlier_images",
+    multiple=True,
+    envvar="BAO_BACKUP_EARLIER_IMAGE",
+    metavar="IMAGE",
+    help="Used where Kubernetes refuses --image, as in a rollback. Repeatable.",
+)
+@click.option(
     "--image-pull-policy",
     type=click.Choice(["Always", "IfNotPresent", "Never"]),
     default="IfNotPresent",
@@ -178,6 +186,7 @@ def _job_options(options: Mapping[str, Any]) -> JobOptions:
     audience = os.environ.get("OPENBAO_JWT_AUDIENCE") or DEFAULT_AUDIENCE
     return JobOptions(
         image=options["image"],
+        earlier_images=options["earlier_images"],
         image_pull_policy=options["image_pull_policy"],
         image_pull_secrets=options["image_pull_secrets"],
         audience=audience,

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from copy import deepcopy
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.names import RECORDED, RELEASED
+from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_forgotten
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
@@ -26,7 +28,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesRefusedError,
 )
-from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.reconcile.backup.observed import RecordEvent, Run, RunState
 from bao_backup.ports import Clock
 
 #: How long a Job is kept for people after its end is in the status, in seconds.
@@ -40,12 +42,23 @@ class JobRuns:
         api: the API server.
         cache: the objects as last seen.
         clock: the time.
+        options: what all Jobs have in common.
+        record: called with the uid of a cluster and an event about it.
     """
 
-    def __init__(self, api: KubernetesApi, cache: ObjectCache, clock: Clock) -> None:
+    def __init__(
+        self,
+        api: KubernetesApi,
+        cache: ObjectCache,
+        clock: Clock,
+        options: JobOptions,
+        record: Callable[[str, RecordEvent], Awaitable[None]],
+    ) -> None:
         self._api = api
         self._cache = cache
         self._clock = clock
+        self._options = options
+        self._record = record
         self._parts = RunParts(api, clock)
         #: uid of a finished Job -> its run
         self._ended: dict[str, Run] = {}
@@ -58,9 +71,27 @@ class JobRuns:
         await self._parts.ensure(uid, namespace, objects)
         job = objects.job
         try:
-            self._cache.store_job(await self._api.create(JOBS, namespace, job), by_us=True)
+            self._cache.store_job(await self._create(uid, namespace, job), by_us=True)
         except KubernetesConflictError:
             self._cache.store_job(await self._api.get(JOBS, namespace, job["metadata"]["name"]))
+
+    async def _create(self, uid: str, namespace: str, job: Json) -> Json:
+        """Create the Job; with an earlier image if our own is refused. Else raise the first refusal."""
+        try:
+            return await self._api.create(JOBS, namespace, job)
+        except KubernetesRefusedError as refusal:
+            job = deepcopy(job)
+            container = job["spec"]["template"]["spec"]["containers"][0]
+            for image in self._options.earlier_images if container["image"] == self._options.image else ():
+                container["image"] = image
+                with suppress(KubernetesRefusedError):
+                    created = await self._api.create(JOBS, namespace, job)
+                    message = f"{job['metadata']['name']} runs with {image}: {refusal.why}"
+                    await self._record(
+                        uid, RecordEvent(reason="EarlierImageUsed", message=message, warning=True)
+                    )
+                    return created
+            raise
 
     async def of(self, job: Json, uid: str) -> Run:
         """The run of a Job of the cluster `uid`; of another manager's Job only whether it has finished."""
@@ -108,7 +139,13 @@ class JobRuns:
         Nothing happens when it was deleted or replaced.
         """
         annotations = {RECORDED: "true"}
-        await self._change(job, annotations, {"ttlSecondsAfterFinished": seconds})
+        try:
+            await self._change(job, annotations, {"ttlSecondsAfterFinished": seconds})
+        except KubernetesRefusedError:
+            if not self._options.earlier_images:
+                raise
+            # The policy of an earlier chart, back after a rollback, allows no change to a Job of ours.
+            await self.discard(job)
         self._ended.pop(job["metadata"]["uid"], None)
 
     async def release(self, job: Json) -> None:

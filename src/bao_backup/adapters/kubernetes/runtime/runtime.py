@@ -94,7 +94,7 @@ class KubernetesRuntime:
         self.cache = ObjectCache(changed, self._cluster_gone, options.allowlist.plain_http)
         self._limit = RunLimit(most_runs, self.cache.clusters, clock)
         self.gates = Gates(clock)
-        self.runs = JobRuns(api, self.cache, clock)
+        self.runs = JobRuns(api, self.cache, clock, options, self.record_event)
         self.writes = ClusterWrites(api, self.cache, clock)
         self.refusals = Refusals(clock)
         #: cluster's uid -> its runs that the API server refused to create

@@ -66,6 +66,7 @@ def trigger_command(
     """Start a backup of a cluster now, even if its schedule is suspended.
 
     With --wait, the exit code is 0 only if a backup that began after this request is stored.
+    With --class pre-upgrade and --wait, the request ends with this command.
     """
     printer = RequestPrinter(output, waits=wait, trigger=trigger)
     if manager is not None:

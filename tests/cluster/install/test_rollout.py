@@ -1,0 +1,125 @@
+"""Upgrades and rollbacks that stall, from the last release's chart: whichever manager leads does the work."""
+
+from copy import deepcopy
+
+import pytest
+from tests.cluster.install.escalations import JOB
+from tests.cluster.install.test_admission import Guarded
+from tests.cluster.operator.site import ACCOUNT, JOBS
+from tests.cluster.restores.site import ask_for_restore, is_under_way, until_phase
+from tests.deploy.rendering import CHART, call_helm
+from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
+from tests.upgrades.releases import RELEASES
+
+from bao_backup.adapters.kubernetes.api.names import RECORDED
+
+pytestmark = pytest.mark.servers
+
+V1, V2, V3 = "old.example/bao-backup:1", "new.example:5000/bao-backup:2", "new.example:5000/bao-backup:3"
+FOREIGN = (
+    "new.example:5000/other:2",
+    "new.example:5000/bao-backup-2:2",
+    "new.example:5000/bao-backup/other:2",
+    "old.example/bao-backup:2",
+)
+SERVER = "openbao.example/openbao:2"
+
+
+class Rollout:
+    """A release without pods in the site's namespace. The test starts its managers."""
+
+    def __init__(self, site):
+        self.site = site
+        self.guarded = Guarded(site.plane, f"system:serviceaccount:{site.namespace}:{ACCOUNT}")
+
+    def helm(self, *arguments, values=None):
+        """Run a command of Helm."""
+        where = ("--namespace", self.site.namespace, "--kubeconfig", self.site.plane.kubeconfig)
+        done = call_helm(*arguments, *where, *(("--values", "-") if values else ()), values=values)
+        assert done.returncode == 0, done.stderr
+
+    def upgrade(self, chart, image):
+        """Install or upgrade the release, and wait for its policy. Returns the options of its managers."""
+        repository, _, tag = image.rpartition(":")
+        values = {
+            "image": {"repository": repository, "tag": tag},
+            "replicas": 0,
+            "crds": {"install": False},
+            "serviceAccount": {"create": False, "name": ACCOUNT},
+            "allowed": {"images": [SERVER], "endpoints": ["s3.example"]},
+        }
+        self.helm("upgrade", "--install", "bao-backup", chart, values=values)
+        self.site.until("the policy", lambda: self.admits(image) and not any(map(self.admits, FOREIGN)))
+        deployment = self.site.plane.get("deployment", "bao-backup", self.site.namespace)
+        variables = {
+            e["name"]: e.get("value") for e in deployment["spec"]["template"]["spec"]["containers"][0]["env"]
+        }
+        earlier = variables.get("BAO_BACKUP_EARLIER_IMAGE", "").split()
+        return [f"--image={image}", *(f"--earlier-image={each}" for each in earlier)]
+
+    def admits(self, image):
+        """Whether the managers' account may create a Job with this image."""
+        job = deepcopy(JOB)
+        job["spec"]["template"]["spec"]["containers"][0]["image"] = image
+        return not self.guarded.refusal(job, self.site.namespace, user=self.guarded.manager)
+
+    def jobs(self, stage):
+        """The Jobs of a stage."""
+        listed = self.site.plane.request("GET", JOBS.format(self.site.namespace)).json()["items"]
+        return [job for job in listed if f"-{stage}-" in job["metadata"]["name"]]
+
+    def begin(self, stage):
+        """Start a backup, a restore and a drill that hang. Returns their images."""
+        site = self.site
+        for kind in ("backup", "restore", "drill"):
+            site.node.decide(site.namespace, f"{stage}-{kind}", Hangs())
+        site.add(f"{stage}-backup", trigger="now")
+        site.add(f"{stage}-restore")
+        ask_for_restore(site, f"{stage}-restore", f"{stage}-restore")
+        site.add(f"{stage}-drill", restoreTest={"everySuccessfulBackups": 1, "server": {"image": SERVER}})
+        site.set_status({"backup": {"successfulBackups": 1}}, f"{stage}-drill")
+        site.until(
+            "three runs", lambda: len(self.jobs(stage)) == 3 and is_under_way(site, f"{stage}-restore")
+        )
+        return {job["spec"]["template"]["spec"]["containers"][0]["image"] for job in self.jobs(stage)}
+
+    def finish(self, stage):
+        """Let them succeed, and wait until all is recorded."""
+        site = self.site
+        for kind in ("backup", "restore", "drill"):
+            site.node.decide(site.namespace, f"{stage}-{kind}", Succeeds())
+        until_phase(site, f"{stage}-restore", "Completed")
+        site.until("the backup", lambda: site.backup(f"{stage}-backup").get("lastBackupName"))
+        site.until("the drill", lambda: site.backup(f"{stage}-drill")["restoreTest"].get("lastSuccessTime"))
+        site.until(
+            "the Jobs", lambda: all(RECORDED in job["metadata"]["annotations"] for job in self.jobs(stage))
+        )
+
+
+@pytest.fixture
+def rollout(site):
+    """The release is removed afterwards, with its policies."""
+    made = Rollout(site)
+    yield made
+    made.helm("uninstall", "bao-backup", "--ignore-not-found")
+
+
+def test_every_revision_begins_work_and_finishes_that_of_others(site, rollout):
+    """Two upgrades that stall, the first to another repository; then a rollback of each."""
+    with site.managed(options=rollout.upgrade(RELEASES / "3053ac73/chart.tgz", V1)):
+        assert rollout.begin("before") == {V1}
+        second, third = rollout.upgrade(CHART, V2), rollout.upgrade(CHART, V3)
+        assert rollout.begin("stalled") == {V1}
+        rollout.finish("before")
+    with site.managed(options=third):
+        rollout.finish("stalled")
+        rollout.helm("rollback", "bao-backup", "2")
+        assert rollout.begin("back") == {V3}
+    with site.managed(options=second):
+        rollout.finish("back")
+        assert rollout.begin("later") == {V2}
+        rollout.helm("rollback", "bao-backup", "1")
+        site.until("the first policy", lambda: not rollout.admits(V2))
+        assert rollout.begin("first") == {V1}
+        rollout.finish("later")
+        assert V1 in site.until_told("EarlierImageUsed", "first-backup")[0]
