@@ -70,6 +70,15 @@ def test_first_come_first_served() -> None:
     assert limit.call_next(4.0) == {"m"}
 
 
+def test_a_slow_cluster_passes_its_place_on() -> None:
+    """One decision records the end of its run and finds its next slot due."""
+    limit = full(1, "waits")
+    assert not limit.admits("0")
+    assert limit.update("0", RUNS)
+    limit.update("0", WAITS)
+    assert limit.call_next(0.0) == {"waits"}
+
+
 def test_waiting_on_changes_no_place_in_the_queue() -> None:
     """A cluster writes its status again and again while it waits."""
     limit = full(2, "a", "b", "c", "a")
@@ -122,13 +131,13 @@ def test_never_more_than_the_limit(most: int, steps: list[tuple[str, BackupStatu
     queue: list[str] = []
     for uid, status in steps:
         ahead = queue.index(uid) if uid in queue else len(queue)
-        may = uid in running or most - len(running) > ahead
+        may = most - len(running - {uid}) > ahead
         assert limit.admits(uid) is may
         if status is None:
             limit.remove(uid)
         else:
             saved = limit.update(uid, status)
-            assert saved is (status is not RUNS or may)
+            assert saved is (status is not RUNS or may or uid in running)
             if not saved:
                 continue
         running.discard(uid)

@@ -28,10 +28,10 @@ class ConcurrencyLimit:
         self._queue: dict[str, float | None] = {}
 
     def admits(self, uid: str) -> bool:
-        """Whether this cluster may start a run now, or has one."""
-        if not self._most or uid in self.running:
+        """Whether this cluster may start a run now. Its own place is free for it only if nobody waits."""
+        if not self._most:
             return True
-        free = self._free()
+        free = max(self._most - len(self.running) + (uid in self.running), 0)
         return uid in islice(self._queue, free) if uid in self._queue else free > len(self._queue)
 
     def update(self, uid: str, status: BackupStatus) -> bool:
@@ -39,7 +39,8 @@ class ConcurrencyLimit:
 
         Returns False, and changes nothing, where the status has a new attempt and the limit is reached.
         """
-        if status.attempt is not None and status.attempt.under_way and not self.admits(uid):
+        starts = status.attempt is not None and status.attempt.under_way and uid not in self.running
+        if starts and not self.admits(uid):
             return False
         self.see(uid, status)
         return True

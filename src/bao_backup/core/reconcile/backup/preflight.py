@@ -5,13 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import LOCK_HOLDER
+from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, Condition
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
 from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 
 #: The reason of a slot that waits for the manager's limit on runs at once.
 TOO_MANY_RUNS = "TooManyRuns"
+#: Reasons to wait that pass by themselves. A slot that is missed for one of them counts as failed.
+ROUTINE = frozenset(
+    {"BackupRunning", TOO_MANY_RUNS, "ManagerStopping", "UpgradeInProgress", "RestoreInProgress"}
+)
+#: Reasons to wait that are findings about the document.
+_OF_THE_DOCUMENT = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
 #: The server is probed only when everything else allows a run.
 HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server was not probed yet")
 
@@ -30,6 +36,14 @@ def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
         or _exclusive(observed)
         or _server_ready(observed)
     )
+
+
+def obstacle_of(status: BackupStatus) -> Condition | None:
+    """What kept a due backup from starting, until a backup ends: the condition `BackupReady`."""
+    ready = status.condition("BackupReady")
+    if ready is None or ready.status != "False" or status.consecutive_failures:
+        return None
+    return None if ready.reason in ROUTINE or ready.reason in _OF_THE_DOCUMENT else ready
 
 
 def _configured(observed: Observed, trigger: Trigger) -> Blocked | None:

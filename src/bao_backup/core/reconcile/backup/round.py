@@ -11,6 +11,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import Condition, WaitingSlot, with_condition
 from bao_backup.core.reconcile.backup.observed import Action, Blocked, Observed, RecordEvent
+from bao_backup.core.reconcile.backup.preflight import ROUTINE, obstacle_of
 
 
 class Round:
@@ -79,10 +80,12 @@ class Round:
         self.change(
             waiting=WaitingSlot(slot=slot, trigger=trigger, reason=blocked.reason, message=blocked.message)
         )
-        if blocked.reason != "BackupRunning":
+        routine = blocked.reason in ROUTINE
+        # Waiting for its turn does not show that an earlier obstacle is gone.
+        if blocked.reason != "BackupRunning" and not (routine and obstacle_of(self.status)):
             self.set_condition("BackupReady", "False", blocked.reason, blocked.message)
         if old is None or (old.slot, old.reason) != (slot, blocked.reason):
-            self.report("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=True)
+            self.report("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not routine)
 
     def remove_condition(self, type_: str) -> None:
         """Remove the condition of this type, if there is one."""
