@@ -21,7 +21,8 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.server import LeaderError
-from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings, writes_refused
+from bao_backup.core.health.finding import Code
+from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.environment import to_environment
@@ -29,7 +30,7 @@ from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.health import HealthBoard
-from bao_backup.managers.local_health import LocalClusters
+from bao_backup.managers.local_health import LocalClusters, StateWatch
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 from bao_backup.managers.watched_files import WatchedFiles
@@ -105,16 +106,10 @@ class LocalManager:
         self.loop = Manager(partial(reconcile, wrap(self.runtime), clock), clock, self._log_error)
         self.health = HealthBoard(clock)
         self._began = False
-        if self.runtime.database.was_empty:
-            message = (
-                f"the manager's state {self.runtime.database.file} was empty, and is created again:"
-                " the history of runs is lost, but no backup"
-            )
-            log.write(message, reason="StateLost", warning=True)
+        self._state = StateWatch(self.runtime, self.health, log, clock)
         if copy := self.runtime.database.copy:
             message = f"the manager's state was migrated; {copy} is the earlier one, for going back"
             log.write(message, reason="StateMigrated")
-        self._writable = True
 
     def close(self) -> None:
         """Release the state folder."""
@@ -165,7 +160,8 @@ class LocalManager:
 
     def ready(self) -> bool:
         """Whether it can start runs: it reads documents, can write its state, and is not about to end."""
-        return self._began and self.alive() and self._writable and not self.runtime.stopping
+        refused = any(each.code is Code.WRITES_REFUSED for each in self.health.own_findings())
+        return self._began and self.alive() and not refused and not self.runtime.stopping
 
     # --- the loop ------------------------------------------------------------------------------
 
@@ -202,8 +198,8 @@ class LocalManager:
         published = PublishedFindings(self.runtime.database.file.parent)
         while True:
             try:
+                self._state.check()
                 self._take_documents()
-                self._check_state()
                 self.loop.nudge(self.runtime.poll())
                 self.loop.follow(self.runtime.managed())
             except BaoBackupError as error:
@@ -214,24 +210,6 @@ class LocalManager:
                 self._log_error("", wrapped)
             published.write(self.health.own_findings())
             await asyncio.sleep(POLL_EVERY)
-
-    def _check_state(self) -> None:
-        """Check that the state can be written. Otherwise no run starts."""
-        writable, database = self.runtime.database.is_writable(), self.runtime.database
-        if writable is not self._writable:
-            message, findings = f"the manager's state {database.file} can be written again", []
-            if not writable:
-                doing = f"write the manager's state {database.file}"
-                error = database.write_error or InternalError(
-                    doing, "its disk is full", hint="free some space"
-                )
-                message = (
-                    f"no run can start: the manager's state {database.file} cannot be written: {error.why}"
-                )
-                findings = [writes_refused(SystemClock().now(), error)]
-            self.health.report("state", findings)
-            self._log.write(message, reason="StateNotWritable", warning=not writable)
-        self._writable = writable
 
     def _take_documents(self) -> None:
         """Read the documents if any file changed. A problem affects only its own cluster."""

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.finding import Finding, worst_first
-from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.health.finding import Code, Finding, worst_first
+from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
+from bao_backup.core.health.manager import writes_refused
 from bao_backup.ports import Clock
+
+#: A source that fails for a shorter time than this was busy, or is being repaired.
+PATIENCE = timedelta(seconds=5)
 
 
 class KnownCluster(NamedTuple):
@@ -51,6 +56,7 @@ class ClusterSource(Protocol):
 class _Assessed(NamedTuple):
     version: object
     generation: int
+    problems: tuple[Problem, ...]
     known_since: datetime
     at: datetime
     changes_at: datetime | None
@@ -60,19 +66,30 @@ class _Assessed(NamedTuple):
         in_time = self.at <= now and (self.changes_at is None or now < self.changes_at)
         return in_time and self.version == version
 
+    @property
+    def known(self) -> KnownCluster:
+        each = self.health
+        return KnownCluster(*each[:2], self.generation, each.status, self.problems, each.read_document)
+
 
 class HealthBoard:
     """Assesses a cluster again only if it has changed, or its time has come. Any thread may call it.
 
-    It does not depend on the manager's loop: a backup becomes overdue also while the loop hangs.
+    It depends neither on the manager's loop nor on its state: a backup becomes overdue also while the loop
+    hangs, or the state cannot be read.
 
     Attributes:
         source: the clusters. None while this manager does not lead.
+        deliveries: the last notifications.
     """
 
     def __init__(self, clock: Clock) -> None:
         self.source: ClusterSource | None = None
+        self.deliveries: tuple[Delivery, ...] = ()
         self._clock = clock
+        #: Since when the source fails, and the finding once that has lasted.
+        self._unread_since: datetime | None = None
+        self._unread: tuple[Finding, ...] = ()
         self._lock = threading.Lock()
         self._assessed: dict[str, _Assessed] = {}
         self._reported: dict[str, tuple[Finding, ...]] = {}
@@ -91,41 +108,70 @@ class HealthBoard:
         """The findings about the manager itself, worst first. It never blocks."""
         source = self.source
         groups = (*self._reported.copy().values(), source.findings() if source is not None else ())
-        return worst_first(each for findings in groups for each in findings)
+        own = [each for findings in groups for each in findings]
+        refused = any(each.code is Code.WRITES_REFUSED for each in own)
+        return worst_first(own if refused else (*own, *self._unread))
 
     def fleet(self) -> Fleet:
         """The health of everything, now. Call it outside the event loop: the first call reads all documents.
 
-        Raises BaoBackupError if the manager's state cannot be read.
+        While the source fails, the clusters are those that it last showed. Without any, it does not lead.
         """
         with self._lock:
             source, now = self.source, self._clock.now()
             leads = source is not None and source.complete
-            self._assessed = self._assess_all(source, now) if source is not None and leads else {}
+            if source is not None and leads:
+                leads = self._assess_all(source, now) or bool(self._assessed)
+            else:
+                self._assessed, self._unread_since, self._unread = {}, None, ()
             clusters = sorted((each.health for each in self._assessed.values()), key=lambda each: each[:2])
-        return Fleet(at=now, clusters=tuple(clusters), findings=self.own_findings(), leads=leads)
+        return Fleet(now, tuple(clusters), self.own_findings(), leads, self.deliveries)
 
-    def _assess_all(self, source: ClusterSource, now: datetime) -> dict[str, _Assessed]:
-        versions = source.versions()
-        assessed = {
-            uid: each
-            for uid, each in self._assessed.items()
-            if uid in versions and each.holds(versions[uid], now)
-        }
-        for uid, known in source.read(versions.keys() - assessed.keys()):
-            before = self._assessed.get(uid)
-            since = before.known_since if before and before.generation == known.generation else now
-            document = known.read_document()
-            result = assess(document, known.status, now, problems=known.problems, known_since=since)
-            health = ClusterHealth(
-                known.namespace,
-                known.name,
-                uid,
-                known.status,
-                result.findings,
-                result.deadline,
-                known.read_document,
-                document.spec.backup.notify if document and document.spec.backup else (),
+    def _assess_all(self, source: ClusterSource, now: datetime) -> bool:
+        """Returns whether the source could be read."""
+        before = self._assessed
+        try:
+            versions = source.versions()
+            assessed = {
+                uid: each
+                for uid, each in before.items()
+                if uid in versions and each.holds(versions[uid], now)
+            }
+            for uid, known in source.read(versions.keys() - assessed.keys()):
+                assessed[uid] = self._assess(uid, known, versions[uid], now)
+        except Exception as failure:  # noqa: BLE001 - whatever broke, people must be told
+            self._note_unread(failure, now)
+            self._assessed = {
+                uid: each
+                if each.holds(each.version, now)
+                else self._assess(uid, each.known, each.version, now)
+                for uid, each in before.items()
+            }
+            return False
+        self._assessed, self._unread_since, self._unread = assessed, None, ()
+        return True
+
+    def _note_unread(self, failure: Exception, now: datetime) -> None:
+        since = self._unread_since = self._unread_since or now
+        if abs(now - since) >= PATIENCE:
+            unforeseen = InternalError.unforeseen("read the manager's state", failure)
+            self._unread = (
+                writes_refused(since, failure if isinstance(failure, BaoBackupError) else unforeseen),
             )
-            assessed[uid] = _Assessed(versions[uid], known.generation, since, now, result.changes_at, health)
-        return assessed
+
+    def _assess(self, uid: str, known: KnownCluster, version: object, now: datetime) -> _Assessed:
+        before = self._assessed.get(uid)
+        since = before.known_since if before and before.generation == known.generation else now
+        document = known.read_document()
+        result = assess(document, known.status, now, problems=known.problems, known_since=since)
+        health = ClusterHealth(
+            known.namespace,
+            known.name,
+            uid,
+            known.status,
+            result.findings,
+            result.deadline,
+            known.read_document,
+            document.spec.backup.notify if document and document.spec.backup else (),
+        )
+        return _Assessed(version, known.generation, known.problems, since, now, result.changes_at, health)

@@ -1,17 +1,25 @@
-"""The clusters of the embedded manager, for its board of findings."""
+"""The clusters of the embedded manager and the condition of its state, for its board of findings."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
+from datetime import timedelta
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.documents import ClusterEntry
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.core.documents.status import BackupStatus
-from bao_backup.core.health.finding import Finding
-from bao_backup.managers.health import KnownCluster
+from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.health.finding import Code, Finding, found
+from bao_backup.core.health.manager import writes_refused
+from bao_backup.managers.health import HealthBoard, KnownCluster
+from bao_backup.managers.logs import LineLog
+from bao_backup.ports import Clock
+
+#: How long a loss of the state stays a finding after its repair.
+LOSS_SHOWN_FOR = timedelta(hours=1)
 
 
 class LocalClusters:
@@ -49,3 +57,56 @@ def _known(entry: ClusterEntry, row: ClusterRow | None) -> KnownCluster:
     return KnownCluster(
         entry.namespace, entry.name, generation, status, entry.problems, lambda: entry.document
     )
+
+
+class StateWatch:
+    """Reports a state that cannot be written, and puts back one that was deleted."""
+
+    def __init__(self, runtime: LocalRuntime, health: HealthBoard, log: LineLog, clock: Clock) -> None:
+        self._runtime, self._health, self._log, self._clock = runtime, health, log, clock
+        self._database = runtime.database
+        self._writable = self._in_place = True
+        self._lost: list[Finding] = []
+        if self._database.was_empty:
+            self._report_loss("was empty, and is created again: the history of runs is lost, but no backup")
+
+    def check(self) -> None:
+        """Check the state. Call it in the manager's loop."""
+        now, database = self._clock.now(), self._database
+        self._lost = [each for each in self._lost if abs(now - each.since) < LOSS_SHOWN_FOR]
+        self._health.report("loss", self._lost)
+        before, self._in_place = self._in_place, database.is_in_place()
+        if before and not self._in_place:
+            return  # whoever deletes it may not be done yet
+        self._put_back()
+        writable, refusals = database.is_writable(), []
+        message = f"the manager's state {database.file} can be written again"
+        if not writable:
+            doing = f"write the manager's state {database.file}"
+            error = database.write_error or InternalError(doing, "its disk is full", hint="free some space")
+            message = f"no run can start: the manager's state {database.file} cannot be written: {error.why}"
+            refusals = [writes_refused(now, error)]
+        self._health.report("state", refusals)
+        if writable is not self._writable:
+            self._log.write(message, reason="StateNotWritable", warning=not writable)
+        self._writable = writable
+
+    def _put_back(self) -> None:
+        try:
+            lost = self._runtime.put_state_back()
+        except BaoBackupError as error:
+            self._database.displaced = InternalError(
+                f"write the manager's state {self._database.file}",
+                f"it was deleted or replaced, and cannot be put back: {error.why}",
+                hint="check the state directory, and restart the manager",
+            )
+            return
+        self._database.displaced, self._in_place = None, True
+        if lost:
+            self._report_loss("was deleted, and is written again: only the runs' logs and results are lost")
+
+    def _report_loss(self, what: str) -> None:
+        now, message = self._clock.now(), f"the manager's state {self._database.file} {what}"
+        self._log.write(message, reason="StateLost", warning=True)
+        # With its time as the cause, a second loss is told, too.
+        self._lost = [found(Code.STATE_LOST, now, message, causes=(now.isoformat(timespec="seconds"),))]

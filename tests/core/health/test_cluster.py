@@ -152,6 +152,27 @@ def test_waiting_for_room_is_none():
     world.room = False
     world.until(at("01:10"))
     assert (world.status.waiting.reason, codes(world)) == ("TooManyRuns", [])
+    assert not any(each.warning for each in world.events)
+
+
+@pytest.mark.parametrize(
+    "meanwhile",
+    [
+        lambda world: setattr(world, "room", False),
+        lambda world: world.edit(suspend=True),
+        lambda world: setattr(world, "health", None),
+    ],
+    ids=["no room", "suspended", "it starts"],
+)
+def test_only_a_backup_ends_an_obstacle(meanwhile):
+    """The finding keeps its reason and its beginning."""
+    world = back_up(World())
+    world.health = Health(ready=False, reason="NoLeader", message="it is sealed")
+    world.until(at("02:00"))
+    meanwhile(world)
+    world.until(at("02:10"))
+    finding = assessed(world).findings[0]
+    assert (finding.code, finding.reason, finding.since) == ("BackupFailing", "NoLeader", at("02:00"))
 
 
 @pytest.mark.parametrize(
@@ -207,7 +228,7 @@ def test_work_that_never_ran(changes, code, days):
 
 
 def test_scrubs():
-    """A monthly one is never late in a long month. Damage is critical, other failures are not."""
+    """A monthly one is never late in a long month. Damage is critical until a scrub passes."""
     world = World(schedule="@every 175200h", scrub={"schedule": "@monthly"})
     for reason, found in (("", []), ("", []), ("StoredDiffers", ["ScrubFailed!"])):
         world.settle()
@@ -220,7 +241,11 @@ def test_scrubs():
         assert codes(world) == found
     world.until(world.now + 28 * DAY)
     end(world, "StorageUnreachable", 5)
-    assert codes(world) == ["ScrubFailed", "ScrubOverdue"]
+    assert codes(world) == ["ScrubFailed!", "ScrubOverdue"]
+    for reason, found in (("", []), ("StorageUnreachable", ["ScrubFailed"])):
+        world.until(world.now + 31 * DAY)
+        end(world, reason, 5 if reason else 0)
+        assert codes(world)[:1] == found
 
 
 def test_credentials():

@@ -6,6 +6,7 @@ import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from tests.core.reconcile.backup.world import World
 
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
@@ -16,6 +17,7 @@ from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryStore
 
 START = datetime(2026, 11, 22, tzinfo=UTC)
+DOCUMENT, BACKED_UP = World().document, BackupStatus(last_backup_time=START)
 WARNING, CRITICAL = (found(Code.BACKUP_FAILING, START, "no store", critical=each) for each in (False, True))
 
 
@@ -72,7 +74,7 @@ class Scene(MemoryStore):
         """Two rounds with these findings by cluster: one sends, the next records it."""
         self.seconds += after
         health = tuple(
-            ClusterHealth("ns", name, name, BackupStatus(), findings, None, lambda: None, notify)
+            ClusterHealth("ns", name, name, BACKED_UP, findings, None, lambda: DOCUMENT, notify)
             for name, findings in clusters.items()
         )
         for _ in range(2):

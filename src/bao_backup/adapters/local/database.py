@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from bao_backup.adapters.local.exclusive import inode_of
 from bao_backup.adapters.local.schema import IS_INCOMPLETE, SCHEMA_VERSION, migration_from
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -53,6 +54,7 @@ class Database:
         was_empty: the file existed, and had no content: the manager's earlier status is lost.
         copy: the file as it was before this process migrated it; None if it did not.
         write_error: why the last change failed; None when it succeeded.
+        displaced: why the file is not in its place. While it is set, every change fails with it.
 
     Raises ConfigurationError when the file cannot be opened, or a newer version of this program wrote it.
     """
@@ -62,6 +64,7 @@ class Database:
         self.was_empty = file.is_file() and file.stat().st_size == 0
         self.copy: Path | None = None
         self.write_error: InternalError | None = None
+        self.displaced: InternalError | None = None
         try:
             self._connection = _connect(file, access)
         except sqlite3.Error as error:
@@ -79,10 +82,34 @@ class Database:
             if isinstance(error, sqlite3.Error | InternalError):
                 raise _not_opened(file, error) from error
             raise
+        self._inodes = self._find_inodes() if access is Access.MANAGE else ()
 
     def close(self) -> None:
         """Close the file."""
         self._connection.close()
+
+    def is_in_place(self) -> bool:
+        """Whether other processes find the open file under its name. SQLite writes on to a deleted one."""
+        return self._find_inodes() == self._inodes
+
+    def put_back(self) -> None:
+        """Write the deleted file again from the open one, and go on with it. Raises ConfigurationError."""
+        doing = f"put {self.file} back"
+        if self._find_inodes()[0] not in {0, self._inodes[0]}:
+            raise ConfigurationError(doing, "another file is in its place")
+        try:
+            _copy(self._connection, self.file)
+            self._connection.close()
+            self._connection = _connect(self.file, Access.MANAGE)
+            self._write_ahead()
+            self._connection.execute("PRAGMA synchronous = FULL")
+            self._connection.execute("SELECT 1 FROM secret").close()  # creates the WAL
+        except (OSError, sqlite3.Error) as error:
+            raise ConfigurationError(doing, _why(error)) from error
+        self._inodes = self._find_inodes()
+
+    def _find_inodes(self) -> tuple[int, ...]:
+        return inode_of(self.file), inode_of(Path(f"{self.file}-wal"))
 
     def _write_ahead(self) -> None:
         """Let readers go on while somebody writes.
@@ -108,7 +135,7 @@ class Database:
             version, migration = self._schema_version(), self._migration()
             if version and migration:
                 self.copy = self.file.with_name(f"{self.file.name}.v{version}")
-                _copy(self.file, self.copy)
+                _copy_before_migration(self.file, self.copy)
             for statement in migration:
                 self.change(statement)
 
@@ -157,6 +184,9 @@ class Database:
 
     def change(self, statement: str, values: tuple[Any, ...] = ()) -> sqlite3.Cursor:
         """Execute a statement that changes something."""
+        if self.displaced is not None:
+            self.write_error = self.displaced
+            raise self.displaced.with_traceback(None)
         try:
             return self._connection.execute(statement, values)
         except sqlite3.Error as error:
@@ -167,7 +197,8 @@ class Database:
 
     def is_writable(self) -> bool:
         """Whether there is space, and the last change succeeded. After a failure it tries another one."""
-        if shutil.disk_usage(self.file.parent).free < LEAST_SPACE:
+        self.write_error = self.displaced or self.write_error
+        if self.displaced is not None or shutil.disk_usage(self.file.parent).free < LEAST_SPACE:
             return False
         if self.write_error is not None:
             with suppress(InternalError):
@@ -227,25 +258,37 @@ def _connect(file: Path, access: Access) -> sqlite3.Connection:
     return sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_SECONDS)
 
 
-def _copy(file: Path, copy: Path) -> None:
+def _copy_before_migration(file: Path, copy: Path) -> None:
+    try:
+        with closing(_connect(file, Access.READ)) as source:
+            _copy(source, copy)
+    except (OSError, sqlite3.Error) as error:
+        raise ConfigurationError(
+            f"copy the manager's state to {copy} before it is migrated",
+            _why(error),
+            hint="check the folder's permissions and free space, and start again; nothing was migrated",
+        ) from error
+
+
+def _copy(source: sqlite3.Connection, copy: Path) -> None:
     """Copy the database with all that its WAL holds. The copy appears whole, or not at all."""
     partial = copy.with_name(f"{copy.name}.partial")
     try:
         partial.unlink(missing_ok=True)
         partial.touch(mode=0o600)
-        with closing(_connect(file, Access.READ)) as source:
-            source.execute("VACUUM INTO ?", (str(partial.absolute()),))
+        source.execute("VACUUM INTO ?", (str(partial.absolute()),))
         _sync(partial)
+        for ending in ("-wal", "-shm"):  # SQLite would apply them to the copy
+            Path(f"{copy}{ending}").unlink(missing_ok=True)
         partial.replace(copy)
         _sync(copy.parent)
-    except (OSError, sqlite3.Error) as error:
+    finally:
         with suppress(OSError):  # report the first error
             partial.unlink()
-        raise ConfigurationError(
-            f"copy the manager's state to {copy} before it is migrated",
-            (error.strerror or "failed").lower() if isinstance(error, OSError) else str(error),
-            hint="check the folder's permissions and free space, and start again; nothing was migrated",
-        ) from error
+
+
+def _why(error: Exception) -> str:
+    return (error.strerror or "failed").lower() if isinstance(error, OSError) else str(error)
 
 
 def _sync(path: Path) -> None:

@@ -28,6 +28,22 @@ def hold(folder: Path) -> int:
     raise AnotherManagerError(doing, "another manager runs with it")
 
 
+def hold_again(folder: Path, descriptor: int) -> None:
+    """If the lock's file was deleted, create and lock a new one under this descriptor. Raises as `hold`."""
+    if inode_of(folder / "manager.lock") != os.fstat(descriptor).st_ino:
+        new = hold(folder)
+        os.dup2(new, descriptor, inheritable=False)
+        os.close(new)
+
+
+def inode_of(file: Path) -> int:
+    """The file's number on its disk. 0 if it cannot be found."""
+    try:
+        return file.stat().st_ino
+    except OSError:
+        return 0
+
+
 def manager_runs(folder: Path) -> bool:
     """Whether a manager holds the state folder now."""
     try:

@@ -13,7 +13,7 @@ from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterStat
 from bao_backup.adapters.local.database import DATABASE, Database
 from bao_backup.adapters.local.documents import ClusterDocuments, ClusterEntry, Locate
 from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.exclusive import hold
+from bao_backup.adapters.local.exclusive import hold, hold_again
 from bao_backup.adapters.local.executors import Executors
 from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.adapters.local.restore_lock import is_abandoned
@@ -87,6 +87,8 @@ class LocalRuntime:
         self.documents = ClusterDocuments(check, self._last_documents())
         self.executors = Executors(folder / "runs", self.runs, clock)
         self._limit = ConcurrencyLimit(most_runs)
+        #: The clusters whose changed document is not in the database yet.
+        self._unwritten: set[str] = set()
         self._reported_ends: set[tuple[str, str]] = set()
         self._abandoned: set[tuple[str, int, str]] = set()
         #: The clusters that a command was restoring at the last poll.
@@ -99,6 +101,16 @@ class LocalRuntime:
         self.database.close()
         os.close(self._folder_lock)
 
+    def put_state_back(self) -> bool:
+        """Create the folder, its lock and its database again if they were deleted. True: the database was.
+
+        Raises ConfigurationError.
+        """
+        hold_again(self._folder, self._folder_lock)
+        if lost := not self.database.is_in_place():
+            self.database.put_back()
+        return lost
+
     # --- documents -----------------------------------------------------------------------------
 
     def take_documents(
@@ -106,9 +118,9 @@ class LocalRuntime:
     ) -> set[str]:
         """Manage the clusters of these documents from now on; returns those that changed."""
         before = set(self.documents.entries)
-        changed = self.documents.replace(contents, complaints, locate)
+        self._unwritten |= self.documents.replace(contents, complaints, locate)
         for uid, entry in self.documents.entries.items():
-            if uid in changed:
+            if uid in self._unwritten:
                 content = json.dumps(entry.content or {}, sort_keys=True)
                 self.clusters.put_document(uid, entry.namespace, entry.name, content)
         self.clusters.set_configured(self.documents.entries)
@@ -116,6 +128,7 @@ class LocalRuntime:
         for uid in before - self.documents.entries.keys():
             self._limit.remove(uid)
             self._record_event(uid, _REMOVED)
+        changed, self._unwritten = self._unwritten, set()
         return changed
 
     def managed(self) -> set[str]:

@@ -115,7 +115,7 @@ def serve_command(  # noqa: PLR0913 - one for each option
     )
     with (
         closing(manager),
-        notifications.sending(LedgerFile(state / "notifications.json")),
+        notifications.sending(LedgerFile(state / "notifications.json"), always=True),
         serving_web(
             listen,
             alive=manager.alive,

@@ -3,7 +3,12 @@
 from __future__ import annotations
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.errors.verification import (
+    ArchiveError,
+    ArchiveTruncatedError,
+    StoredDiffersError,
+    VerificationError,
+)
 
 
 class DrillServerMissingError(ConfigurationError):
@@ -50,3 +55,9 @@ class DrillFailedError(VerificationError):
 
     reason = "DrillFailed"
     default_hint = "do not rely on this backup; --verbose prints the end of the server's log"
+
+
+#: The reasons that are evidence against a stored backup.
+DAMAGE = frozenset(
+    each.reason for each in (ArchiveError, ArchiveTruncatedError, StoredDiffersError, DrillFailedError)
+)

@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
 
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.health.deadlines import Deadline
 from bao_backup.core.health.finding import Code, Finding, found
+from bao_backup.core.health.remedies import backup_named_in
+from bao_backup.core.reconcile.backup.preflight import obstacle_of
+from bao_backup.core.reconcile.backup.run_status import FIRST_RETRY
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.expiry import NOTICE, Expiry, warn_from
 from bao_backup.core.text import count_in_words, time_in_words
 
 #: So many failed slots in a row are critical.
 CRITICAL_FAILURES = 3
-#: Reasons to wait that pass by themselves. A slot that is missed for one of them counts as failed.
-_ROUTINE = frozenset(
-    {"BackupRunning", "TooManyRuns", "ManagerStopping", "UpgradeInProgress", "RestoreInProgress"}
-)
-#: Reasons to wait that are findings about the document.
-_OF_THE_DOCUMENT = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
+#: A slot has so long to succeed by a retry, before anybody is told. The first retry comes after a minute.
+RETRY_GRACE = timedelta(minutes=2)
 
 
 def overdue(status: BackupStatus, deadline: Deadline) -> Finding:
@@ -68,7 +68,12 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
     yield from _failing(status, begun)
     dropped = status.condition("InventoryDropped")
     if dropped is not None and dropped.status == "True":
-        yield found(Code.INVENTORY_DROPPED, dropped.last_transition_time, dropped.message)
+        yield found(
+            Code.INVENTORY_DROPPED,
+            dropped.last_transition_time,
+            dropped.message,
+            causes=(backup_named_in(dropped.message),),
+        )
     for condition in status.conditions:
         if condition.status != "False":
             continue
@@ -96,6 +101,27 @@ def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:
             critical=failures >= CRITICAL_FAILURES,
             reason=status.last_failure_reason,
         )
-    elif waiting is not None and waiting.reason not in _ROUTINE | _OF_THE_DOCUMENT:
-        message = f"a backup is due and cannot start; {waiting.reason}: {waiting.message}"
-        yield found(Code.BACKUP_FAILING, since or waiting.slot, message, reason=waiting.reason)
+    elif obstacle := obstacle_of(status):
+        still = waiting is not None and waiting.reason == obstacle.reason
+        what = "is due and cannot start" if still else "could not start, and none has succeeded since"
+        message = f"a backup {what}; {obstacle.reason}: {obstacle.message}"
+        yield found(Code.BACKUP_FAILING, obstacle.last_transition_time, message, reason=obstacle.reason)
+
+
+def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
+    """Whether the finding is one slot's first mishap, which the slot's own retry may yet repair in time."""
+    if finding.code is not Code.BACKUP_FAILING or status.consecutive_failures > 1:
+        return False
+    attempt = status.deferred or status.attempt
+    if attempt is not None and attempt.settled:
+        attempt = None
+    if status.consecutive_failures:
+        since = status.last_failure_time or finding.since
+        retried = (
+            attempt is not None and attempt.counted and (attempt.retry_at or since) < since + RETRY_GRACE
+        )
+    else:
+        since, due, following = finding.since, status.waiting or attempt, status.next_scheduled_backup
+        scheduled = due is not None and due.trigger is Trigger.SCHEDULED
+        retried = scheduled and following is not None and following > since + FIRST_RETRY
+    return retried and abs(now - since) < RETRY_GRACE

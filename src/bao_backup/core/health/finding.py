@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from enum import StrEnum
+from itertools import islice
 from typing import NamedTuple
 
 from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.health.remedies import DAMAGE, remedy_of, remedy_of_damage
+from bao_backup.core.health.remedies import backup_named_in, remedy_of, remedy_of_damage
 from bao_backup.core.values import Moment, Value
 
 _LONGEST_MESSAGE = 1000
+_MOST_CAUSES, _LONGEST_CAUSE = 20, 200
 
 
 class Severity(StrEnum):
@@ -31,6 +35,7 @@ class Code(StrEnum):
     WRITES_REFUSED = "WritesRefused"
     DOCUMENTS_UNREADABLE = "DocumentsUnreadable"
     NO_DOCUMENTS = "NoDocuments"
+    DOCUMENT_REMOVED = "DocumentRemoved"
     INVALID_DOCUMENT = "InvalidDocument"
     NOT_CONFIGURED = "NotConfigured"
     LOGIN_MISSING = "LoginMissing"
@@ -54,6 +59,7 @@ class Code(StrEnum):
     PRUNE_FAILED = "PruneFailed"
     PRUNE_OVERDUE = "PruneOverdue"
     PROBABLE_MISTAKE = "ProbableMistake"
+    STATE_LOST = "StateLost"
     RECEIVER_FAILING = "ReceiverFailing"
     RECEIVER_UNKNOWN = "ReceiverUnknown"
 
@@ -74,6 +80,7 @@ CODES = {
     Code.WRITES_REFUSED: CodeFacts(_CRITICAL, "check the manager's Role, the quotas and admission policies"),
     Code.DOCUMENTS_UNREADABLE: CodeFacts(_CRITICAL, "correct the file; the manager reads it again by itself"),
     Code.NO_DOCUMENTS: CodeFacts(_CRITICAL, "correct --config, or write a document: bao-backup init"),
+    Code.DOCUMENT_REMOVED: CodeFacts(_EITHER, "put the document back; if you meant it, this ends in a day"),
     Code.INVALID_DOCUMENT: CodeFacts(_EITHER, "correct the named fields"),
     Code.NOT_CONFIGURED: CodeFacts(_EITHER, "add spec.backup with a schedule and a target"),
     Code.LOGIN_MISSING: CodeFacts(_CRITICAL, "set spec.backup.auth, jwtAuthRole or tokenSecretRef"),
@@ -97,6 +104,7 @@ CODES = {
     Code.PRUNE_FAILED: CodeFacts(_WARNING, "check the credentials of spec.backup.prune"),
     Code.PRUNE_OVERDUE: CodeFacts(_WARNING, "check spec.backup.prune, and the cluster's events"),
     Code.PROBABLE_MISTAKE: CodeFacts(_WARNING, "correct or remove the named fields"),
+    Code.STATE_LOST: CodeFacts(_WARNING, "find out what deletes files in the state directory"),
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "name a receiver that the manager has, or add it there"),
 }
@@ -121,6 +129,8 @@ class Finding(Value, frozen=True, kw_only=True):
     subject: str = ""
     #: Why the work failed or cannot start, as in docs/reference/errors.md. Empty for other findings.
     reason: str = ""
+    #: Its parts, where it has several: files, backups. A new one is news, as is otherwise a new reason.
+    causes: tuple[str, ...] = ()
 
     @property
     def critical(self) -> bool:
@@ -137,6 +147,7 @@ def found(
     remedy: str = "",
     subject: str = "",
     reason: str = "",
+    causes: Iterable[str] = (),
 ) -> Finding:
     """A finding with the code's usual severity, and the remedy of its reason or else of its code.
 
@@ -155,6 +166,7 @@ def found(
         remedy=one_line(remedy) or usual or facts.remedy,
         subject=one_line(subject),
         reason=one_line(reason),
+        causes=tuple(one_line(each[-_LONGEST_CAUSE:]) for each in islice(causes, _MOST_CAUSES)),
     )
 
 
@@ -165,7 +177,15 @@ def failure(
     damaged = is_damage(code, reason)
     critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
     what = "a stored backup is damaged" if damaged else f"the last {work} failed"
-    return found(code, since, f"{what}; {reason}: {message}", critical=critical, reason=reason)
+    causes = _damaged_backups(message) if damaged else ()
+    return found(code, since, f"{what}; {reason}: {message}", critical=critical, reason=reason, causes=causes)
+
+
+def _damaged_backups(message: str) -> Iterator[str]:
+    """The backup that a result names, and a number for each further one that it counts."""
+    yield backup_named_in(message)
+    more = re.search(r"; (\d{1,9}) more failed$", message)
+    yield from (f"backup {number + 2}" for number in range(int(more[1]) if more else 0))
 
 
 def is_damage(code: str, reason: str) -> bool:

@@ -28,6 +28,22 @@ class ClusterHealth(NamedTuple):
     #: The receivers that the document chose.
     notify: tuple[str, ...] = ()
 
+    @property
+    def place(self) -> str:
+        """NAMESPACE/NAME."""
+        return f"{self.namespace}/{self.name}"
+
+
+class Delivery(NamedTuple):
+    """An attempt to send a notification."""
+
+    time: datetime
+    receiver: str
+    #: NAMESPACE/NAME, or empty for the manager, and a heading: one for each finding in it.
+    notices: tuple[tuple[str, str], ...]
+    #: Why it was not accepted. Empty: it was.
+    error: str = ""
+
 
 class Fleet(NamedTuple):
     """The health of a manager and of its clusters, at one moment."""
@@ -39,6 +55,8 @@ class Fleet(NamedTuple):
     findings: tuple[Finding, ...] = ()
     #: False while the manager starts, or another replica leads: a missing finding then says nothing.
     leads: bool = True
+    #: The last notifications of this process, oldest first.
+    deliveries: tuple[Delivery, ...] = ()
 
     @property
     def worst(self) -> Severity | None:

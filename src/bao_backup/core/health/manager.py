@@ -98,8 +98,10 @@ def writes_refused(since: datetime, error: BaoBackupError) -> Finding:
 
 def listing_findings(errors: Sequence[BaoBackupError], since: datetime) -> tuple[Finding, ...]:
     """The finding for an operator that cannot list its documents, if there are errors."""
-    message = "; ".join(f"{each.doing}: {each.why}" for each in errors)
-    return (found(Code.DOCUMENTS_UNREADABLE, since, message, remedy=errors[0].hint),) if errors else ()
+    if not errors:
+        return ()
+    message, causes = "; ".join(f"{each.doing}: {each.why}" for each in errors), [e.doing for e in errors]
+    return (found(Code.DOCUMENTS_UNREADABLE, since, message, remedy=errors[0].hint, causes=causes),)
 
 
 def file_findings(complaints: Sequence[str], since: datetime) -> tuple[Finding, ...]:
@@ -108,4 +110,9 @@ def file_findings(complaints: Sequence[str], since: datetime) -> tuple[Finding, 
         Code.DOCUMENTS_UNREADABLE: [each for each in complaints if not each.startswith(NO_DOCUMENTS)],
         Code.NO_DOCUMENTS: [each for each in complaints if each.startswith(NO_DOCUMENTS)],
     }
-    return tuple(found(code, since, "; ".join(texts)) for code, texts in groups.items() if texts)
+    return tuple(
+        # A complaint begins with its file.
+        found(code, since, "; ".join(texts), causes=dict.fromkeys(each.partition(":")[0] for each in texts))
+        for code, texts in groups.items()
+        if texts
+    )

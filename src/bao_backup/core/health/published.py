@@ -27,5 +27,14 @@ def decode_findings(text: str) -> list[Finding]:
             each = msgspec.json.decode(line, type=Finding)
             if is_bounded(each.since):
                 more = {"remedy": each.remedy, "subject": each.subject, "reason": each.reason}
-                findings.append(found(each.code, each.since, each.message, critical=each.critical, **more))
+                findings.append(
+                    found(
+                        each.code,
+                        each.since,
+                        each.message,
+                        critical=each.critical,
+                        causes=each.causes,
+                        **more,
+                    )
+                )
     return findings

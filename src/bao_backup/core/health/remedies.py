@@ -7,15 +7,8 @@ import re
 from bao_backup.core.catalog.names import parse_key
 
 # Each module adds its types to the tree of errors, in which a reason is looked up.
-from bao_backup.core.errors import configuration, keys, kubernetes, server, storage  # noqa: F401
+from bao_backup.core.errors import configuration, drill, keys, kubernetes, server, storage  # noqa: F401
 from bao_backup.core.errors.base import error_type_of
-from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError, StoredDiffersError
-
-#: The reasons that are evidence against a stored backup.
-DAMAGE = frozenset(
-    each.reason for each in (ArchiveError, ArchiveTruncatedError, StoredDiffersError, DrillFailedError)
-)
 
 #: For reasons that are no error's, or whose hint is written for somebody who has just typed a command.
 _REMEDIES = {
@@ -77,9 +70,13 @@ def remedy_of(reason: str) -> str:
 
 def remedy_of_damage(message: str) -> str:
     """What to do about the bad or missing backup that the message names."""
-    named = (word for word in re.split(r"[\s:;,]+", message) if parse_key(word, word.rpartition("/")[0]))
-    name = next(named, "KEY").rpartition("/")[2]
     return (
         "take a new backup; repair this one with bao-backup copy from a secondary target, "
-        f"or else remove it: bao-backup discard {name}"
+        f"or else remove it: bao-backup discard {backup_named_in(message)}"
     )
+
+
+def backup_named_in(message: str) -> str:
+    """The name of the first backup in the message, or else "KEY"."""
+    named = (word for word in re.split(r"[\s:;,]+", message) if parse_key(word, word.rpartition("/")[0]))
+    return next(named, "KEY").rpartition("/")[2]

@@ -6,21 +6,25 @@ worst. A finding that ends before anybody heard of it stays in the ledger until 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Literal, NamedTuple
+from zlib import crc32
 
 import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Finding, Severity
+from bao_backup.core.health.roster import Roster
 from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.receivers import receivers_for
 from bao_backup.core.values import Moment, Value
 
 REMIND_EVERY = {Severity.CRITICAL: timedelta(hours=4), Severity.WARNING: timedelta(hours=24)}
+#: So many causes of one finding are remembered. It is more than a finding has at once.
+_MOST_CAUSES = 40
 
 
 class Key(NamedTuple):
@@ -47,6 +51,8 @@ class Entry(Value, frozen=True, kw_only=True):
     told: Moment | None = None
     #: How the finding ended. The receiver is owed that.
     ended: State | None = None
+    #: Checksums of the causes that it was told. None: an earlier release told it, and kept none.
+    causes: tuple[int, ...] | None = None
 
 
 #: Receiver -> its entries.
@@ -56,25 +62,36 @@ Ledger = dict[str, dict[Key, Entry]]
 class _Stored(Value, frozen=True, kw_only=True):
     notifications: Literal[1]
     entries: tuple[tuple[Key, str, Entry], ...] = ()
+    clusters: Roster = msgspec.field(default_factory=dict)
 
 
-def encode_ledger(ledger: Ledger) -> bytes:
-    """The ledger as JSON. It has no URL, and no finding's message."""
+def encode_ledger(ledger: Ledger, roster: Roster | None = None) -> bytes:
+    """The ledger and the roster as JSON. It has no URL, and no finding's message."""
     entries = ((key, name, entry) for name, own in ledger.items() for key, entry in own.items())
-    return msgspec.json.encode(_Stored(notifications=1, entries=tuple(sorted(entries, key=lambda e: e[:2]))))
+    in_order = tuple(sorted(entries, key=lambda each: each[:2]))
+    stored = _Stored(notifications=1, entries=in_order, clusters=roster or {})
+    return msgspec.json.encode(stored, order="deterministic")
 
 
 def decode_ledger(content: bytes) -> Ledger:
     """Read what `encode_ledger` wrote; no bytes are an empty ledger. Raises ConfigurationError."""
+    ledger: Ledger = {}
+    for key, name, entry in _decode(content).entries:
+        ledger.setdefault(name, {})[key] = entry
+    return ledger
+
+
+def decode_roster(content: bytes) -> Roster:
+    """As `decode_ledger`, for the roster."""
+    return _decode(content).clusters
+
+
+def _decode(content: bytes) -> _Stored:
     try:
-        entries = msgspec.json.decode(content, type=_Stored).entries if content else ()
+        return msgspec.json.decode(content, type=_Stored) if content else _Stored(notifications=1)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         why, hint = "it is damaged, or of a later release", "current findings are sent again"
         raise ConfigurationError("read which notifications were sent", why, hint=hint) from error
-    ledger: Ledger = {}
-    for key, name, entry in entries:
-        ledger.setdefault(name, {})[key] = entry
-    return ledger
 
 
 def observe(
@@ -82,7 +99,7 @@ def observe(
     current: Mapping[Key, Open],
     names: Collection[str],
     *,
-    clusters: Collection[str] | None = None,
+    ending: Callable[[Key, datetime], State | None] = lambda *_: State.RESOLVED,
     unsure: Collection[str] = (),
 ) -> Ledger:
     """The ledger with new findings added, and missing ones ended.
@@ -91,7 +108,7 @@ def observe(
         ledger: the one so far.
         current: all findings.
         names: all receivers. The entries of others are kept: their file may be unreadable for a moment.
-        clusters: the clusters that have a document. None: not known.
+        ending: how a missing finding has ended, given its beginning. None: nothing shows that it has.
         unsure: the codes whose absence says nothing yet.
     """
     after = {name: dict(own) for name, own in ledger.items()}
@@ -100,8 +117,7 @@ def observe(
             if key in current and entry.ended:
                 own[key] = replace(entry, told=None, ended=None)  # it may have been told the end
             elif key not in current and not entry.ended and key.code not in unsure:
-                gone = key.cluster and clusters is not None and key.cluster not in clusters
-                own[key] = replace(entry, ended=State.REMOVED if gone else State.RESOLVED)
+                own[key] = replace(entry, ended=ending(key, entry.since))
     for key, (finding, chosen) in current.items():
         for name in _audience(key, chosen, names):
             own = after.setdefault(name, {})
@@ -112,9 +128,13 @@ def observe(
                 or (finding.critical and known.severity != finding.severity)
             ):
                 own[key] = Entry(severity=finding.severity, since=finding.since)
-            elif known.severity != finding.severity:
-                own[key] = replace(known, severity=finding.severity)
+            elif known.severity != finding.severity or known.causes is None:
+                own[key] = replace(known, severity=finding.severity, causes=known.causes or _causes(finding))
     return after
+
+
+def _causes(of: Finding | Notice) -> tuple[int, ...]:
+    return tuple(crc32(each.encode()) for each in of.causes or (of.reason,))
 
 
 def _audience(key: Key, chosen: Collection[str], names: Collection[str]) -> list[str]:
@@ -134,7 +154,7 @@ def owed(
                 Notice(state=entry.ended, severity=entry.severity, since=entry.since, **key._asdict())
             )
         elif key in current and name in _audience(key, current[key].chosen, names):
-            if entry.told is None:
+            if entry.told is None or not {*_causes(current[key].finding)} <= {*(entry.causes or ())}:
                 notices.append(notice_of(key.cluster, current[key].finding, State.FIRING))
             elif abs(now - entry.told) >= REMIND_EVERY[entry.severity]:  # the clock may have been set back
                 notices.append(notice_of(key.cluster, current[key].finding, State.REMINDER))
@@ -168,7 +188,8 @@ def delivered(ledger: Ledger, name: str, notices: Iterable[Notice], now: datetim
         if notice.over and own[key].ended:
             del own[key]
         elif not notice.over and own[key].severity == notice.severity:
-            own[key] = replace(own[key], told=now.replace(microsecond=0))
+            causes = tuple(dict.fromkeys((*_causes(notice), *(own[key].causes or ()))))[:_MOST_CAUSES]
+            own[key] = replace(own[key], told=now.replace(microsecond=0), causes=causes)
     return ledger | {name: own}
 
 

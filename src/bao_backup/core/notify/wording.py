@@ -10,6 +10,7 @@ _SENTENCES: dict[str, str] = {
     Code.WRITES_REFUSED: "The manager cannot save its state, so no backup starts",
     Code.DOCUMENTS_UNREADABLE: "The manager cannot read its documents",
     Code.NO_DOCUMENTS: "The manager has no cluster to back up",
+    Code.DOCUMENT_REMOVED: "Nothing backs up {} any more",
     Code.INVALID_DOCUMENT: "The document of {} is not valid",
     Code.NOT_CONFIGURED: "No backups are configured for {}",
     Code.LOGIN_MISSING: "No backup of {} can start without a login",
@@ -33,6 +34,7 @@ _SENTENCES: dict[str, str] = {
     Code.PRUNE_FAILED: "Old backups of {} cannot be deleted",
     Code.PRUNE_OVERDUE: "Old backups of {} were not deleted in time",
     Code.PROBABLE_MISTAKE: "The document of {} probably has a mistake",
+    Code.STATE_LOST: "The manager's state was deleted",
     Code.RECEIVER_FAILING: "Notifications may not arrive",
     Code.RECEIVER_UNKNOWN: "A document names a receiver that does not exist",
 }

@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import threading
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from datetime import datetime
+from functools import cache
 from uuid import uuid4
 
+from msgspec.structs import replace
+
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.health.finding import Code, Finding, Severity, found
-from bao_backup.core.health.fleet import Fleet
+from bao_backup.core.health.backups import awaits_retry
+from bao_backup.core.health.evidence import Absence, absence_of
+from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
+from bao_backup.core.health.roster import Roster, follow, removals
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
-from bao_backup.core.notify.message import Kind, Message
+from bao_backup.core.notify.message import Kind, Message, State
 from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
 from bao_backup.core.notify.receivers import unknown_receivers
 from bao_backup.flows.notify.saved_ledger import SavedLedger
@@ -25,7 +33,9 @@ SETTLE = 60.0
 _FORGOTTEN_BY_RESTART = (Code.WRITES_REFUSED, Code.RECEIVER_FAILING)
 #: One lost request is no finding.
 _FAILURES_FOR_FINDING = 2
-_MOST_UNKNOWN = 20
+#: The most findings of one code that are shown as the manager's own, and the most deliveries.
+_MOST_SHOWN = 20
+_ENDINGS = {Absence.REPAIRED: State.RESOLVED, Absence.UNWATCHED: State.REMOVED, Absence.UNKNOWN: None}
 
 
 @dataclass
@@ -34,7 +44,8 @@ class _Channel:
 
     notifier: Notifier
     thread: threading.Thread | None = None
-    accepted: Message | None = None
+    #: The last attempt, until it is recorded. `error` tells how it went.
+    sent: Message | None = None
     error: BaoBackupError | None = None
     failures: int = 0
     not_before: float = 0.0
@@ -50,22 +61,36 @@ class Dispatcher:
     """Tells each receiver what it is owed. Each has its own thread, so a slow one delays no other.
 
     Args:
-        store: keeps the ledger. It is not used while there is no receiver of messages.
+        store: keeps the ledger, and the roster of clusters.
         source: the sender, for people.
         clock: the time.
         log: gets a line, and the error if it is about one.
+        always: use the store also without any receiver.
     """
 
     def __init__(
-        self, store: LedgerStore, source: str, clock: Clock, log: Callable[[str, BaoBackupError | None], None]
+        self,
+        store: LedgerStore,
+        source: str,
+        clock: Clock,
+        log: Callable[[str, BaoBackupError | None], None],
+        *,
+        always: bool = False,
     ) -> None:
+        self._always = always
+        self._deliveries: deque[Delivery] = deque(maxlen=_MOST_SHOWN)
         self._source, self._clock, self._log = source, clock, log
         self._ledger = SavedLedger(store, lambda error: log(error.message, error))
         self._channels: dict[str, _Channel] = {}
         self._began = self._synced = clock.monotonic()
 
+    @property
+    def deliveries(self) -> tuple[Delivery, ...]:
+        """The last attempts to tell findings, oldest first. Of a row of failures, only the last one."""
+        return tuple(self._deliveries)
+
     def step(self, fleet: Fleet, notifiers: Notifiers, *, alive: bool = True) -> list[Finding]:
-        """Start the messages that are due, and return the findings about notifications themselves.
+        """Start the messages that are due, and return the findings about notifications and removed clusters.
 
         Unless the manager's loop is `alive`, the ping stays out.
         """
@@ -73,9 +98,8 @@ class Dispatcher:
         idle = {name: channel for name, channel in self._channels.items() if not channel.busy}
         for name, channel in idle.items():
             self._record(name, channel)
-        current, told = _findings_of(fleet), without_pings(notifiers)
-        if told:
-            self._observe(fleet, current, told)
+        told = without_pings(notifiers)
+        current = self._observe(fleet, told, stored=self._always or bool(notifiers))
         for name, channel in idle.items():
             if self._clock.monotonic() < channel.not_before:
                 continue
@@ -87,7 +111,10 @@ class Dispatcher:
                     self._start(
                         channel, message_of(self._ledger.entries, name, notices, self._source, fleet.at)
                     )
-        return [*self._failing(fleet, notifiers), *_unknown(fleet, told)]
+        removed = worst_first(
+            replace(each, subject=place) for place, each in removals(self._ledger.roster, fleet.at)
+        )
+        return [*removed[:_MOST_SHOWN], *self._failing(fleet, notifiers), *_unknown(fleet, told)]
 
     def wait(self, seconds: float) -> None:
         """Wait for each message that is under way, at most so long."""
@@ -104,18 +131,37 @@ class Dispatcher:
             if not isinstance(notifier, BaoBackupError)
         }
 
-    def _observe(self, fleet: Fleet, current: Mapping[Key, Open], notifiers: Notifiers) -> None:
-        ledger, now = self._ledger, self._clock.monotonic()
-        if not ledger.loaded:
+    def _observe(self, fleet: Fleet, told: Notifiers, *, stored: bool) -> dict[Key, Open]:
+        """Bring the roster and the ledger up to date. Returns the findings to tell."""
+        ledger = self._ledger
+        if stored and not ledger.loaded:
             self._sync()
+        ledger.roster = follow(ledger.roster, fleet)
+        current = _findings_of(fleet, ledger.roster)
+        clusters = cache(lambda: {each.place: each for each in fleet.clusters})
         ledger.entries = observe(
             ledger.entries,
             current,
-            notifiers.keys(),
-            clusters={f"{each.namespace}/{each.name}" for each in fleet.clusters},
-            unsure=_FORGOTTEN_BY_RESTART if now - self._began < SETTLE else (),
+            told.keys(),
+            ending=lambda key, since: self._ending(key, since, clusters().get(key.cluster), fleet.at),
+            unsure=_FORGOTTEN_BY_RESTART if self._clock.monotonic() - self._began < SETTLE else (),
         )
-        self._sync()
+        if stored:
+            self._sync()
+        return current
+
+    def _ending(
+        self, key: Key, since: datetime, cluster: ClusterHealth | None, now: datetime
+    ) -> State | None:
+        if cluster is not None:
+            return _ENDINGS[absence_of(key.code, since, cluster, now)]
+        if key.cluster:
+            member = self._ledger.roster.get(key.cluster)
+            return None if member is not None and not member.announced else State.REMOVED
+        channel = self._channels.get(key.subject) if key.code == Code.RECEIVER_FAILING else None
+        # With a new URL, a receiver's failures count from zero.
+        untried = channel is not None and not channel.history and (channel.busy or channel.failures)
+        return None if untried else State.RESOLVED
 
     def _sync(self) -> None:
         if self._ledger.trouble is None or self._clock.monotonic() - self._synced >= RETRY_STORE:
@@ -123,7 +169,7 @@ class Dispatcher:
             self._synced = self._clock.monotonic()
 
     def _ping(self, channel: _Channel, fleet: Fleet, current: Mapping[Key, Open]) -> None:
-        kind = Kind.FAILURE if fleet.worst is Severity.CRITICAL else Kind.SUCCESS
+        kind = Kind.FAILURE if any(each.critical for each, _ in current.values()) else Kind.SUCCESS
         if channel.last_kind is None and not channel.failures:
             kind = Kind.START
         if kind is channel.last_kind and self._clock.monotonic() - channel.history[-1].at < PING_EVERY:
@@ -142,20 +188,30 @@ class Dispatcher:
                 channel.error, channel.failures = error, channel.failures + 1
                 channel.not_before = self._clock.monotonic() + retry_after(channel.failures)
             else:
-                channel.accepted, channel.error, channel.failures = message, None, 0
+                channel.error, channel.failures = None, 0
+            channel.sent = message
 
         channel.thread = threading.Thread(target=send, name="notify", daemon=True)
         channel.thread.start()
 
     def _record(self, name: str, channel: _Channel) -> None:
-        message, channel.accepted = channel.accepted, None
-        if message is None:
+        message, channel.sent = channel.sent, None
+        if message is not None and message.kind is Kind.FINDINGS:
+            self._note(name, message, channel.error)
+        if message is None or channel.error is not None:
             return
         channel.history = with_sent(channel.history, message.notices, self._clock.monotonic())
         channel.last_kind = message.kind
         if message.kind is Kind.FINDINGS:
             self._ledger.entries = delivered(self._ledger.entries, name, message.notices, message.time)
             self._log(f"told {name}: {message.title.removeprefix('bao-backup: ')}", None)
+
+    def _note(self, name: str, message: Message, error: BaoBackupError | None) -> None:
+        last = next((each for each in reversed(self._deliveries) if each.receiver == name), None)
+        if error is not None and last is not None and last.error:
+            self._deliveries.remove(last)
+        notices = tuple((each.cluster, each.heading) for each in message.notices)
+        self._deliveries.append(Delivery(message.time, name, notices, error.why if error else ""))
 
     def _failing(self, fleet: Fleet, notifiers: Notifiers) -> Iterator[Finding]:
         errors = {name: each for name, each in notifiers.items() if isinstance(each, BaoBackupError)}
@@ -164,17 +220,23 @@ class Dispatcher:
                 errors[name] = error
         for name, error in errors.items():
             yield found(Code.RECEIVER_FAILING, fleet.at, str(error), remedy=error.hint, subject=name)
-        if trouble := self._ledger.trouble:
+        # An installation with only a ping may have no place for a ledger.
+        if (trouble := self._ledger.trouble) and without_pings(notifiers):
             message = f"a restart may repeat or lose notifications: {trouble}"
             yield found(Code.RECEIVER_FAILING, fleet.at, message, remedy=trouble.hint, subject="(ledger)")
 
 
-def _findings_of(fleet: Fleet) -> dict[Key, Open]:
-    current = {Key("", each.code, each.subject): Open(each) for each in fleet.findings}
+def _findings_of(fleet: Fleet, roster: Roster) -> dict[Key, Open]:
+    # A removal is shown among the manager's findings, but told to the cluster's receivers.
+    own = (each for each in fleet.findings if each.code is not Code.DOCUMENT_REMOVED)
+    current = {Key("", each.code, each.subject): Open(each) for each in own}
+    for place, each in removals(roster, fleet.at):
+        current[Key(place, each.code, "")] = Open(each, roster[place].notify)
     for cluster in fleet.clusters:
         for each in cluster.findings:
-            key = Key(f"{cluster.namespace}/{cluster.name}", each.code, each.subject)
-            current[key] = Open(each, cluster.notify)
+            if not awaits_retry(each, cluster.status, fleet.at):
+                chosen = roster.get(cluster.place, cluster).notify
+                current[Key(cluster.place, each.code, each.subject)] = Open(each, chosen)
     return current
 
 
@@ -182,7 +244,7 @@ def _unknown(fleet: Fleet, notifiers: Notifiers) -> Iterator[Finding]:
     choosers: dict[str, list[str]] = {}
     for cluster in fleet.clusters:
         for name in unknown_receivers(cluster.notify, notifiers.keys()):
-            choosers.setdefault(name, []).append(f"{cluster.namespace}/{cluster.name}")
-    for name, clusters in sorted(choosers.items())[:_MOST_UNKNOWN]:
+            choosers.setdefault(name, []).append(cluster.place)
+    for name, clusters in sorted(choosers.items())[:_MOST_SHOWN]:
         message = f"the manager has no receiver {name}; spec.backup.notify names it in {', '.join(clusters)}"
         yield found(Code.RECEIVER_UNKNOWN, fleet.at, message, subject=name)

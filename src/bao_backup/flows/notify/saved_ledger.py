@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.notify.ledger import Ledger, decode_ledger, encode_ledger
+from bao_backup.core.health.roster import Roster
+from bao_backup.core.notify.ledger import Ledger, decode_ledger, decode_roster, encode_ledger
 from bao_backup.ports.notifier import LedgerStore
 
 
@@ -27,14 +28,16 @@ class SavedLedger:
 
     Attributes:
         entries: the ledger.
+        roster: the clusters that the manager backs up. It is stored with the ledger.
         trouble: why the store failed at the last `sync`.
     """
 
     def __init__(self, store: LedgerStore, warn: Callable[[BaoBackupError], None]) -> None:
         self.entries: Ledger = {}
+        self.roster: Roster = {}
         self.trouble: BaoBackupError | None = None
         self._store, self._warn = store, warn
-        self._saved: Ledger | None = None
+        self._saved: tuple[Ledger, Roster] | None = None
 
     @property
     def loaded(self) -> bool:
@@ -45,12 +48,13 @@ class SavedLedger:
         """Load the ledger if that has not succeeded yet, then save what has changed."""
         try:
             if self._saved is None:
-                stored = self._saved = self._decode(self._store.load())
+                stored, roster = self._saved = self._decode(self._store.load())
                 names = stored.keys() | self.entries.keys()
                 self.entries = {name: stored.get(name, {}) | self.entries.get(name, {}) for name in names}
-            if self.entries != self._saved:
-                self._store.save(encode_ledger(self.entries))
-                self._saved = self.entries
+                self.roster = roster | self.roster
+            if (self.entries, self.roster) != self._saved:
+                self._store.save(encode_ledger(self.entries, self.roster))
+                self._saved = self.entries, self.roster
         except BaoBackupError as error:
             if self.trouble is None:
                 self._warn(error)
@@ -58,9 +62,9 @@ class SavedLedger:
         else:
             self.trouble = None
 
-    def _decode(self, content: bytes) -> Ledger:
+    def _decode(self, content: bytes) -> tuple[Ledger, Roster]:
         try:
-            return decode_ledger(content)
+            return decode_ledger(content), decode_roster(content)
         except BaoBackupError as error:
             self._warn(error)
-            return {}
+            return {}, {}

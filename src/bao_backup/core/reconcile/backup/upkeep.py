@@ -25,6 +25,7 @@ from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import ActiveUpkeep, FinishedUpkeep, ObservedSchedule, UpkeepStatus
 from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.round import Round
@@ -261,7 +262,10 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
             current.change(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
         return replace(status, last_success_time=result.finished)
     # An interrupted run says nothing about the backups: the previous result stays valid.
-    if result.exit_code != InterruptedRunError.exit_code:
+    # Nor does a run that could not read them end the damage that an earlier one found.
+    before = current.status.condition(kind.condition)
+    hides_damage = before is not None and before.reason in DAMAGE and result.reason not in DAMAGE
+    if result.exit_code != InterruptedRunError.exit_code and not hides_damage:
         current.set_condition(kind.condition, "False", result.reason, result.message, since=result.finished)
     current.report(f"{kind.event}Failed", f"{result.reason}: {result.message}", warning=True)
     return status

@@ -1,0 +1,97 @@
+"""Why a finding is absent. Only evidence ends it: an invalid document or a lost status shows nothing."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from enum import Enum, auto
+
+from msgspec.structs import replace
+
+from bao_backup.core.documents.backup import BackupSpec, Objectives
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.health.deadlines import backup_deadline
+from bao_backup.core.health.finding import Code
+from bao_backup.core.health.fleet import ClusterHealth
+from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
+
+
+class Absence(Enum):
+    """What it means that a cluster does not have a finding any more."""
+
+    REPAIRED = auto()
+    #: The document no longer asks for the work that the finding was about.
+    UNWATCHED = auto()
+    UNKNOWN = auto()
+
+
+_OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
+#: Each good backup reports on these anew.
+_OF_RESULTS = _OF_RETENTION | {Code.INVENTORY_DROPPED, Code.KEYS_NOT_PROVEN}
+_OF_UPKEEP = {f"{kind.event}{end}": kind for kind in UPKEEP for end in ("Failed", "Overdue")}
+
+
+def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime) -> Absence:
+    """Why the cluster lacks the finding that began at `since`."""
+    document = cluster.read_document()
+    if document is None:
+        return Absence.UNKNOWN
+    backup = document.spec.backup
+    if code in {Code.INVALID_DOCUMENT, Code.NOT_CONFIGURED}:
+        return Absence.REPAIRED
+    if backup is None or not _is_watched(code, backup):
+        return Absence.UNWATCHED
+    if kind := _OF_UPKEEP.get(code):
+        repaired = _upkeep_is_repaired(kind, code, since, cluster.status)
+    else:
+        repaired = _is_repaired(code, since, cluster.status) or (
+            code == Code.BACKUP_OVERDUE and _is_recent(document, backup, cluster.status, now)
+        )
+    return Absence.REPAIRED if repaired else Absence.UNKNOWN
+
+
+def _is_watched(code: str, backup: BackupSpec) -> bool:
+    if kind := _OF_UPKEEP.get(code):
+        objectives = backup.objectives or Objectives()
+        ages: dict[str, str] = {
+            Code.SCRUB_OVERDUE: objectives.max_verify_age,
+            Code.DRILL_OVERDUE: objectives.max_drill_age,
+        }
+        return kind.spec(backup) is not None or bool(ages.get(code))
+    if code in _OF_RETENTION:
+        return backup.run_policy is not None
+    return code != Code.CHECK_FAILED or backup.check_on_create
+
+
+def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
+    last = status.last_backup_time
+    backed_up = last is not None and last >= since
+    match code:
+        case Code.BACKUP_FAILING:
+            return backed_up or _holds(status, "BackupReady")  # the run's clock may be behind
+        case Code.BACKUP_OVERDUE:
+            return backed_up
+        case Code.CHECK_FAILED:
+            return backed_up or _holds(status, "ConfigurationProven")
+        case Code.CREDENTIAL_EXPIRING:
+            return last is not None or _holds(status, "ConfigurationProven")
+        case _:
+            return last is not None or code not in _OF_RESULTS
+
+
+def _is_recent(document: OpenBaoCluster, backup: BackupSpec, status: BackupStatus, now: datetime) -> bool:
+    """Whether the last backup meets the document, without the grace of a schedule that was just resumed."""
+    last, objective = status.last_backup_time, (backup.objectives or Objectives()).max_age
+    plain = replace(status, schedule=None)
+    return last is not None and now < backup_deadline(document.schedule, objective, plain, last).end
+
+
+def _upkeep_is_repaired(kind: Upkeep, code: str, since: datetime, status: BackupStatus) -> bool:
+    succeeded = (getattr(status, kind.field) or UpkeepStatus()).last_success_time is not None
+    # A status that is older than the finding was not lost, so the deadline has really moved.
+    return succeeded or (code.endswith("Overdue") and (status.first_seen or since) < since)
+
+
+def _holds(status: BackupStatus, type_: str) -> bool:
+    condition = status.condition(type_)
+    return condition is not None and condition.status == "True"
