@@ -156,7 +156,7 @@ class _Round:
         time.sleep(self._scale.rest)
         loud = [each for each in self._requests.read(mark) if not each.is_quiet]
         self._say(f"requests at rest: {in_words(loud)}")
-        self.rows.append(counted(f"requests in {self._scale.rest:g} s at rest", len(loud), 0))
+        self.rows.append(counted(f"requests in {self._scale.rest:g} s at rest", len(loud), 6))
 
     def _slots(self) -> None:
         """Many slots in one minute."""

@@ -5,7 +5,11 @@ from __future__ import annotations
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World, _Clock
 
 from bao_backup.adapters.kubernetes.runtime.refusals import PATIENCE, Refusals
-from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesUnreachableError
+from bao_backup.core.errors.kubernetes import (
+    KubernetesDeniedError,
+    KubernetesRefusedError,
+    KubernetesUnreachableError,
+)
 from bao_backup.core.health.finding import Code, found
 from bao_backup.core.health.published import decode_findings, encode_findings
 from bao_backup.managers.health import HealthBoard, KnownCluster
@@ -68,15 +72,16 @@ def test_own_findings_keep_their_beginning():
 
 
 def test_refused_writes():
-    """A refusal counts at once, an outage after a while. They are total until another write succeeds."""
+    """An outage or a denial counts after a while, a refusal at once. A write that succeeds ends `total`."""
     world = World()
     refusals = Refusals(_Clock(world))
     refusals.refused("a", KubernetesUnreachableError("write", "no answer"))
+    refusals.refused("a", KubernetesDeniedError("write", "the API server has just started"))
     assert (refusals.findings(), refusals.total) == ((), False)
     world.now += PATIENCE
     assert ([each.since for each in refusals.findings()], refusals.total) == ([MIDNIGHT], True)
     refusals.written("a")
-    refusals.refused("b", KubernetesDeniedError("write", "a policy denies it"))
+    refusals.refused("b", KubernetesRefusedError("write", "a policy denies it"))
     assert (len(refusals.findings()), refusals.total) == (1, True)
     world.now += HOUR
     refusals.written("a")

@@ -9,7 +9,9 @@ from functools import partial
 
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.runtime.events import twin_ignored
+from bao_backup.adapters.kubernetes.runtime.refusals import lasts
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
+from bao_backup.adapters.kubernetes.runtime.staleness import StalenessCheck
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesError
@@ -26,16 +28,26 @@ REWRITE_AFTER = timedelta(minutes=1)
 class KubernetesClusters:
     """The `ClusterSource` of the operator. It also keeps `Ready` right while the status does not change."""
 
-    def __init__(self, runtime: KubernetesRuntime, clock: Clock) -> None:
+    def __init__(self, runtime: KubernetesRuntime, staleness: StalenessCheck, clock: Clock) -> None:
         self._runtime = runtime
         self._clock = clock
-        #: Whether the clusters were listed.
-        self.complete = False
-        self._unlisted: tuple[Finding, ...] = ()
+        self._staleness = staleness
+        self._listed = False
+        #: The errors of the last listing, and since when listings fail.
+        self._unlisted: tuple[Sequence[KubernetesError], datetime] = (), clock.now()
         #: uid -> the message of the last `Ready` that was written alone, and when
         self._written: dict[str, tuple[str, datetime]] = {}
         #: uids of clusters that are known to stand in both groups
         self._twins: set[str] = set()
+
+    @property
+    def complete(self) -> bool:
+        """Whether the clusters were listed. After a denial that may pass, nobody knows which ones exist."""
+        return self._listed and (not self._unlisted[0] or bool(self._listing_findings()))
+
+    @complete.setter
+    def complete(self, listed: bool) -> None:
+        self._listed = listed
 
     def versions(self) -> Mapping[str, object]:
         """As `ClusterSource.versions`."""
@@ -56,13 +68,16 @@ class KubernetesClusters:
 
     def findings(self) -> tuple[Finding, ...]:
         """As `ClusterSource.findings`."""
-        return (*self._unlisted, *self._runtime.refusals.findings())
+        return (*self._listing_findings(), *self._runtime.refusals.findings(), *self._staleness.findings)
 
     def note_unlisted(self, errors: Sequence[KubernetesError]) -> None:
         """Note the errors of the last listing, if any."""
-        self._unlisted = listing_findings(
-            errors, self._unlisted[0].since if self._unlisted else self._clock.now()
-        )
+        before, since = self._unlisted
+        self._unlisted = errors, since if before else self._clock.now()
+
+    def _listing_findings(self) -> tuple[Finding, ...]:
+        (errors, since), now = self._unlisted, self._clock.now()
+        return listing_findings([each for each in errors if lasts(each, since, now)], since)
 
     def forget(self, uid: str) -> None:
         """Forget a deleted cluster."""

@@ -15,6 +15,7 @@ from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts,
 from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRestores
 from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
+from bao_backup.adapters.kubernetes.runtime.staleness import StalenessCheck
 from bao_backup.adapters.kubernetes.runtime.stuck_jobs import RunWatch
 from bao_backup.adapters.kubernetes.runtime.watch import Watches
 from bao_backup.core.errors.base import BaoBackupError, InternalError
@@ -42,7 +43,7 @@ FIRST_PAUSE, LONGEST_PAUSE = 1.0, 30.0
 RETRY_REFUSED_AFTER = 60.0
 #: How often to check whether the API server's data were restored from a backup, and whether another
 #: CRD was installed, in seconds.
-CHECK_DATA_EVERY = 300.0
+CHECK_DATA_EVERY = 150.0
 
 
 class DataRestoredError(Exception):
@@ -95,7 +96,8 @@ class OperatorLeader:
             gone=self._cluster_gone,
             most_runs=most_runs,
         )
-        self.source = KubernetesClusters(self._runtime, clock)
+        self._staleness = StalenessCheck(api, self._runtime.cache, clock, partial(self._log_error, ""))
+        self.source = KubernetesClusters(self._runtime, self._staleness, clock)
         self._clusters = Manager(self.source.reconcile, clock, self._log_error, at_once=AT_ONCE)
         self._restore_runtime = KubernetesRestores(
             api,
@@ -203,6 +205,7 @@ class OperatorLeader:
         if not all(cached.is_remembered for cached in cache.clusters.values()):
             await self._clusters.caught_up(CATCH_UP_STEP)
         watches = Watches(self._api, cache, self._relist_requested.set, partial(self._log_error, ""))
+        tasks.create_task(self._staleness.run(watches))
         known = set(cache.kinds)
         while True:
             watches.follow(tasks)
@@ -227,7 +230,9 @@ class OperatorLeader:
             await asyncio.sleep(CHECK_RUNS_EVERY)
 
     async def _check_data(self) -> None:
-        newest = ""
+        """The first comparison is with the listing: the data may be restored right after it."""
+        listed = (each for scope, each in self._runtime.cache.listed_at.items() if scope[0] in CLUSTER_KINDS)
+        newest = next(filter(None, listed), "")
         while True:
             await asyncio.sleep(self._check_data_every)
             try:
@@ -255,8 +260,7 @@ class OperatorLeader:
                 refused = await self._runtime.begin(self._namespaces or ("",))
             except KubernetesError as error:
                 self._log_error("", error)
-                if not error.transient or pause == LONGEST_PAUSE:
-                    self.source.note_unlisted([error])
+                self.source.note_unlisted([error])
             else:
                 self.source.note_unlisted(list(refused.values()))
                 for refusal in refused.values():

@@ -14,6 +14,7 @@ from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import open_client
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.lease import Lease
+from bao_backup.adapters.kubernetes.runtime.refusals import lasts
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.core.values import Value
@@ -171,7 +172,7 @@ class KubernetesManager:
             await lease.release()
 
     async def _acquire(self, lease: Lease) -> None:
-        reported = ""
+        reported, refused_since = "", None
         waiting = asyncio.ensure_future(lease.acquire())
         try:
             while not waiting.done():
@@ -180,8 +181,14 @@ class KubernetesManager:
                 if trouble is not None and trouble.message != reported:
                     self._log.write(trouble.message, reason=trouble.reason, warning=True, error=trouble)
                 reported = trouble.message if trouble is not None else ""
-                refused = [trouble] if trouble is not None and not trouble.transient else []
-                self.health.report("lease", (writes_refused(self._clock.now(), each) for each in refused))
+                now, findings = self._clock.now(), []
+                if trouble is None:
+                    refused_since = None
+                elif refused_since or not trouble.transient:
+                    refused_since = refused_since or now
+                    if lasts(trouble, refused_since, now):
+                        findings.append(writes_refused(refused_since, trouble))
+                self.health.report("lease", findings)
             waiting.result()
         finally:
             waiting.cancel()

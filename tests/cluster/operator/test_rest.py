@@ -29,7 +29,7 @@ REST = 15
 def assert_silence(site: Site, since: float, seconds: float) -> None:
     """There are so many seconds without a request but those for the Lease, and no write `since` then.
 
-    The manager reads once in five minutes. On a slow machine that can fall into any given seconds.
+    The manager checks its cache about once a minute. On a slow machine that can fall into any given seconds.
     """
     site.until_at_rest(quiet=seconds)
     assert site.proxy.writes(since=since, without=("leases",)) == []

@@ -34,6 +34,7 @@ class Code(StrEnum):
     MANAGER_DOWN = "ManagerDown"
     WRITES_REFUSED = "WritesRefused"
     DOCUMENTS_UNREADABLE = "DocumentsUnreadable"
+    WATCH_STALLED = "WatchStalled"
     NO_DOCUMENTS = "NoDocuments"
     DOCUMENT_REMOVED = "DocumentRemoved"
     INVALID_DOCUMENT = "InvalidDocument"
@@ -79,6 +80,7 @@ CODES = {
     Code.MANAGER_DOWN: CodeFacts(_CRITICAL, "start the manager, and read its last log to see why it ended"),
     Code.WRITES_REFUSED: CodeFacts(_CRITICAL, "check the manager's Role, the quotas and admission policies"),
     Code.DOCUMENTS_UNREADABLE: CodeFacts(_CRITICAL, "correct the file; the manager reads it again by itself"),
+    Code.WATCH_STALLED: CodeFacts(_EITHER, "let every proxy before the API server pass streams on at once"),
     Code.NO_DOCUMENTS: CodeFacts(_CRITICAL, "correct --config, or write a document: bao-backup init"),
     Code.DOCUMENT_REMOVED: CodeFacts(_EITHER, "put the document back; if you meant it, this ends in a day"),
     Code.INVALID_DOCUMENT: CodeFacts(_EITHER, "correct the named fields"),

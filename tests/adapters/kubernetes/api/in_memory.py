@@ -136,7 +136,7 @@ class ApiInMemory:
 
     def _list(self, request: ApiRequest) -> Answer:
         query = {name: values[0] for name, values in parse_qs(urlsplit(request.path).query).items()}
-        start, most = int(query.get("continue", "0")), int(query["limit"])
+        start, most = int(query.get("continue", "0")), int(query.get("limit", len(self._objects)))
         wanted = Place(request.place.group, request.resource, "", request.namespace)
         in_order = sorted(self._objects.items(), key=lambda each: (each[0].namespace, each[0].name))
         found = [

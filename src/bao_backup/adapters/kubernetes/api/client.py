@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager, suppress
 from http import HTTPStatus
 from math import inf
@@ -43,6 +43,7 @@ WATCH_SECONDS, SILENT_SECONDS = 300, 90
 SHORTEST_WATCH = 5.0
 LONGEST_ANSWER = 400
 _WATCH_HINT = "check the API server, and that any proxy before it passes streams on"
+_METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 #: The API server takes JSON that is nested 10,000 deep. Python alone gives up at 1,000, and one such
 #: document would hide all others.
 DEEPEST = 12_000
@@ -105,9 +106,10 @@ class KubernetesApi:
 
     async def watch(
         self, kind: Kind, namespace: str, since: str, **selectors: str
-    ) -> AsyncIterator[tuple[str, Json]]:
+    ) -> AsyncGenerator[tuple[str, Json]]:
         """Yield the type and the object of each event after the version `since`, until the connection ends.
 
+        Without a version, it begins with an event for each object that exists.
         Raises KubernetesRefusedError if the watch cannot go on from there, as when the version has expired.
         """
         path = path_of(kind, namespace)
@@ -134,6 +136,14 @@ class KubernetesApi:
                     yield _event(doing, line)
         if time.monotonic() < works_from:
             raise KubernetesUnreachableError(doing, "the watch ended at once", hint=_WATCH_HINT)
+
+    async def versions(self, kind: Kind, namespace: str, selector: str) -> tuple[str, dict[str, str]]:
+        """The version of the data, and that of each object by uid. One request, for metadata alone."""
+        path, query = path_of(kind, namespace), {"labelSelector": selector} if selector else {}
+        with self._translated(f"ask the Kubernetes API to GET {path}"):
+            answer = await self._send("GET", path, query, accept=_METADATA, _request_timeout=self._timeout)
+            listed = msgspec.json.decode(answer.data, type=_Versions)
+        return listed.metadata.version, {e.metadata.uid: e.metadata.version for e in listed.items or ()}
 
     async def last_log_line(self, namespace: str, pod: str) -> str:
         """The last line that the pod has logged, or its beginning."""
@@ -213,9 +223,15 @@ class KubernetesApi:
             return _decoded(answer.data)
 
     async def _send(
-        self, method: str, path: str, query: Mapping[str, str], form: str = "application/json", **options: Any
+        self,
+        method: str,
+        path: str,
+        query: Mapping[str, str],
+        form: str = "application/json",
+        accept: str = "application/json",
+        **options: Any,
     ) -> Any:
-        headers = {"Accept": "application/json", "Content-Type": form, "User-Agent": "bao-backup"}
+        headers = {"Accept": accept, "Content-Type": form, "User-Agent": "bao-backup"}
         await self._client.update_params_for_auth(headers, [], ["BearerToken"])
         url = f"{self._client.configuration.host}{path}"
         return await self._client.rest_client.request(method, url, dict(query), headers, **options)
@@ -279,6 +295,18 @@ class _Status(msgspec.Struct):
 
     message: str = ""
     details: _Details = msgspec.field(default_factory=_Details)
+
+
+class _Version(msgspec.Struct):
+    version: str = msgspec.field(name="resourceVersion")
+    uid: str = ""
+
+
+class _Versions(msgspec.Struct):
+    """A list, or one of its items, without the fields that take time and memory."""
+
+    metadata: _Version
+    items: list[_Versions] | None = None
 
 
 def _decoded(data: bytes) -> Json:

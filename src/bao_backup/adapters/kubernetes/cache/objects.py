@@ -28,6 +28,8 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.reconcile.backup.observed import UnfinishedRestore
 
+_IDENTITY = ("namespace", "name", "uid", "resourceVersion")
+
 
 class ObjectCache:
     """The objects as the API server last showed them.
@@ -84,7 +86,7 @@ class ObjectCache:
         return self.clusters.get(uid) or self._documents.get(uid)
 
     def objects_in(self, scope: Scope) -> dict[str, Mapping[str, Any]]:
-        """The objects of a kind and a namespace by uid, with as much of each as dropping it needs."""
+        """The objects of a kind and a namespace by uid, with the metadata that tell them apart."""
         kind, namespace = scope
         if kind == JOBS:
             jobs = self.jobs.all()
@@ -92,8 +94,15 @@ class ObjectCache:
                 job["metadata"]["uid"]: job for job in jobs if namespace in ("", job["metadata"]["namespace"])
             }
         cached = self._documents.values() if kind in CLUSTER_KINDS else self._restores.all()
-        uids = (each.uid for each in cached if each.kind == kind and namespace in ("", each.namespace))
-        return {uid: {"metadata": {"uid": uid}} for uid in uids}
+        return {
+            each.uid: {
+                "metadata": dict(
+                    zip(_IDENTITY, (each.namespace, each.name, each.uid, each.version), strict=True)
+                )
+            }
+            for each in cached
+            if each.kind == kind and namespace in ("", each.namespace)
+        }
 
     def has_version(self, body: Mapping[str, Any]) -> bool:
         """Whether exactly this version of a cluster is in the cache."""

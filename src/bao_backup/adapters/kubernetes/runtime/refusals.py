@@ -5,13 +5,18 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from bao_backup.core.errors.kubernetes import KubernetesError
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.ports import Clock
 
 #: An API server that fails for a shorter time than this is restarting, or busy.
 PATIENCE = timedelta(seconds=30)
+
+
+def lasts(error: KubernetesError, since: datetime, now: datetime) -> bool:
+    """Whether people must hear of this error. An API server that has just started denies requests, too."""
+    return now - since >= PATIENCE or not (error.transient or isinstance(error, KubernetesDeniedError))
 
 
 class _Refusal(NamedTuple):
@@ -56,5 +61,5 @@ class Refusals:
         return newest is not None and (self._written is None or self._written <= newest)
 
     def _lasting(self) -> list[_Refusal]:
-        limit = self._clock.now() - PATIENCE
-        return [each for each in list(self._open.values()) if not each.error.transient or each.since <= limit]
+        now = self._clock.now()
+        return [each for each in list(self._open.values()) if lasts(each.error, each.since, now)]

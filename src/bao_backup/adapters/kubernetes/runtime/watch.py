@@ -28,6 +28,11 @@ REPORT_EVERY = 60.0
 LIST_EVERY = 15
 
 
+def selector_of(scope: Scope) -> str:
+    """The label selector of its lists and watches."""
+    return SELECTOR if scope[0] == JOBS else ""
+
+
 class Watches:
     """The watches of clusters, restores and Jobs. None waits for another.
 
@@ -50,13 +55,15 @@ class Watches:
         self._list_all = list_all
         self._report = report
         self._open: dict[Scope, asyncio.Task[None]] = {}
+        self._tasks: asyncio.TaskGroup | None = None
+        self._delivered: dict[Scope, str] = {}
         self._asking: asyncio.Task[None] | None = None
         #: reason -> when it may be reported again
         self._quiet_until: dict[str, float] = {}
 
     def follow(self, tasks: asyncio.TaskGroup) -> None:
         """Watch what the cache has listed last, and nothing else. Open watches stay open."""
-        listed = self._cache.listed_at
+        self._tasks, listed = tasks, self._cache.listed_at
         for scope in self._open.keys() - listed.keys():
             self._open.pop(scope).cancel()
         for scope in listed.keys() - self._open.keys():
@@ -64,6 +71,17 @@ class Watches:
         if self._asking is not None:
             self._asking.cancel()
         self._asking = tasks.create_task(self._wait_for_permission(self._cache.denied))
+
+    def take_delivered(self) -> dict[Scope, str]:
+        """The version of the last event or bookmark of each watch that had one since the last call."""
+        delivered, self._delivered = self._delivered, {}
+        return delivered
+
+    def list_again(self, scope: Scope) -> None:
+        """Give up this watch, list its objects, and watch them on a new connection."""
+        if scope in self._open and self._tasks is not None:
+            self._open[scope].cancel()
+            self._open[scope] = self._tasks.create_task(self._watch(scope, ""))
 
     async def _wait_for_permission(self, denied: Sequence[Scope]) -> None:
         """Ask for one object of each in turn: that costs less than to list everything."""
@@ -77,13 +95,13 @@ class Watches:
     async def _watch(self, scope: Scope, version: str) -> None:
         """Without a version, it lists first."""
         kind, namespace = scope
-        selector = SELECTOR if kind == JOBS else ""
+        selector = selector_of(scope)
         failures = Counter[str]()
         while True:
             try:
                 version = version or await self._list(scope, selector)
                 async for change, body in self._api.watch(kind, namespace, version, labelSelector=selector):
-                    version = body["metadata"]["resourceVersion"]
+                    version = self._delivered[scope] = body["metadata"]["resourceVersion"]
                     failures.clear()
                     if change != "BOOKMARK":
                         self._cache.see(kind, body, gone=change == "DELETED")

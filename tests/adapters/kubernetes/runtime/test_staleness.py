@@ -1,0 +1,176 @@
+"""Whatever keeps events from the cache, it is repaired, and a lasting cause is a finding."""
+
+import asyncio
+import json
+
+import pytest
+from aiohttp import web
+from tests.adapters.kubernetes.api.in_memory import client_of, served
+from tests.adapters.kubernetes.job_outcome.jobs import active_job, complete_job
+from tests.adapters.kubernetes.runtime.hand_clock import HandClock
+from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site, cluster
+from tests.harness.kubernetes.api_rules import failure
+from tests.managers.test_leader import PATIENCE, until
+
+from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
+from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
+from bao_backup.adapters.kubernetes.runtime import staleness
+from bao_backup.adapters.kubernetes.runtime.watch import Watches
+
+
+class Scene(Site):
+    """A cache whose watches get no events, and only the bookmarks that a test sends."""
+
+    def __init__(self):
+        super().__init__()
+        self.put_job(active_job())
+        self.cache, self.clock = ObjectCache(lambda _: None, lambda _: None), HandClock()
+        #: Whether a watch that begins with the objects that exist gets them.
+        self.streams = True
+        self.open, self.reported = [], []
+
+    async def _handle(self, request):
+        if "kubebao.org" in request.path:
+            return web.json_response(failure(404), status=404)
+        if "watch" not in request.query:
+            return await self.server.handle(request)
+        response = web.StreamResponse()
+        await response.prepare(request)
+        if request.query["resourceVersion"]:
+            self.open.append(response)
+            await until(lambda: request.transport is None)
+        elif self.streams:
+            await response.write(json.dumps({"type": "ADDED", "object": {}}).encode() + b"\n")
+        else:
+            await until(lambda: request.transport is None)
+        return response
+
+    async def bookmark(self, version):
+        """Send it on every watch, and wait until it has arrived."""
+        event = {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(version)}}}
+        for response in self.open:
+            await response.write(json.dumps(event).encode() + b"\n")
+        await until(lambda: len(self.watches._delivered) == 3)
+
+    async def check(self, times=1):
+        """Check so often, a minute apart. Returns the severities of the findings."""
+        for _ in range(times):
+            self.clock.advance(60)
+            await self.checker.check(self.watches)
+        return [each.severity for each in self.checker.findings]
+
+    def run(self, work):
+        """Do it while the watches are open."""
+
+        async def whole():
+            async with (
+                served(self._handle) as url,
+                client_of(url, seconds=PATIENCE) as api,
+                asyncio.TaskGroup() as tasks,
+            ):
+                self.watches = Watches(api, self.cache, lambda: None, self.reported.append)
+                self.checker = staleness.StalenessCheck(api, self.cache, self.clock, self.reported.append)
+                await self.cache.relist(api, [NAMESPACE])
+                self.watches.follow(tasks)
+                await until(lambda: len(self.open) == 3)
+                await work()
+                self.cache.listed_at = {}
+                self.watches.follow(tasks)
+
+        asyncio.run(whole())
+
+
+@pytest.fixture
+def scene(monkeypatch):
+    """An event that is not there at once is missed."""
+    monkeypatch.setattr(staleness, "GRACE", 0)
+    monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", PATIENCE)
+    return Scene()
+
+
+def named(name, **metadata):
+    """A cluster's object."""
+    return cluster() | {"metadata": {"namespace": NAMESPACE, "name": name, **metadata}}
+
+
+CHANGES = {
+    "document": (lambda s: s.server.put(CLUSTERS, named("new")), lambda c: c.named(NAMESPACE, "new")),
+    "trigger": (
+        lambda s: s.put(named(NAME, annotations={TRIGGER: "now"})),
+        lambda c: c.named(NAMESPACE, NAME).trigger,
+    ),
+    "deletion": (lambda s: s.server.remove(CLUSTERS, NAMESPACE, NAME), lambda c: not c.clusters),
+    "job": (lambda s: s.put_job(complete_job()), lambda c: any(map(is_finished, c.jobs.all()))),
+}
+
+
+@pytest.mark.parametrize("bookmarks", [False, True])
+@pytest.mark.parametrize("what", CHANGES)
+def test_a_change_without_an_event_is_seen_by_the_first_check(scene, what, bookmarks):
+    """One such loss is logged, and is no finding."""
+    change, seen = CHANGES[what]
+
+    async def work():
+        change(scene)
+        if bookmarks:
+            await scene.bookmark(1000)
+        assert not seen(scene.cache)
+        assert await scene.check() == []
+        await until(lambda: seen(scene.cache))
+        assert await scene.check(2) == []
+
+    scene.run(work)
+    assert [each.why for each in scene.reported] == ["it missed a change"]
+
+
+def test_an_api_server_without_bookmarks_is_healthy(scene):
+    """Each check lists the versions of each kind once."""
+
+    async def work():
+        scene.server.requests.clear()
+        assert await scene.check(4) == []
+
+    scene.run(work)
+    assert (len(scene.server.requests), scene.reported) == (4 * 3, [])
+
+
+def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkeypatch):
+    """It is critical when lists fail, too, and ends when events arrive again."""
+
+    async def work():
+        scene.streams = False
+        monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", 0.01)
+        assert [await scene.check(), await scene.check(), await scene.check(3)] == [
+            [],
+            ["warning"],
+            ["warning"],
+        ]
+        assert "no event arrives" in scene.checker.findings[0].message
+        scene.failing("GET", JOBS[1], 503)
+        assert await scene.check() == ["critical"]
+        scene.well()
+        scene.streams = True
+        monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", PATIENCE)
+        assert await scene.check() == []
+
+    scene.run(work)
+
+
+def test_a_long_list_is_only_read_while_the_watch_is_behind(scene, monkeypatch):
+    """A proxy that delays everything delivers bookmarks, too, but old ones."""
+    monkeypatch.setattr(staleness, "PAGE", -1)
+
+    async def work():
+        version = scene.server._newest
+        scene.server.put(CLUSTERS, named("new"))
+        scene.server.requests.clear()
+        await scene.bookmark(version)
+        await scene.check()
+        assert [each.path.partition("?")[2] for each in scene.server.requests] == ["limit=1"] * 3
+        await scene.bookmark(version)
+        await scene.check()
+        await until(lambda: scene.cache.named(NAMESPACE, "new"))
+
+    scene.run(work)

@@ -1,0 +1,67 @@
+"""An API server that has just started denies requests for a moment. That is no finding."""
+
+import asyncio
+import io
+
+from kubernetes_asyncio.client import Configuration
+from tests.adapters.kubernetes.api.in_memory import client_of, served
+from tests.adapters.kubernetes.runtime.hand_clock import HandClock
+from tests.adapters.kubernetes.runtime.site import NAMESPACE, Site
+from tests.harness.kubernetes.api_rules import failure
+from tests.managers.test_leader import PATIENCE, until
+
+from bao_backup.adapters.kubernetes.runtime import refusals
+from bao_backup.adapters.kubernetes.runtime.lease import Lease
+from bao_backup.managers import operator
+from bao_backup.managers.leader import OperatorLeader
+from bao_backup.managers.logs import LineLog
+
+
+def test_a_standby_that_is_denied_the_lease(monkeypatch):
+    """The log has it at once, and the finding comes when it lasts."""
+    site, clock, log = Site(), HandClock(), io.StringIO()
+    monkeypatch.setattr(operator, "SEE_EVERY", 0.01)
+    monkeypatch.setattr(operator, "SystemClock", lambda: clock)
+    site.failing("GET", "leases", 403)
+
+    async def whole():
+        manager = operator.KubernetesManager(
+            Configuration(), namespaces=(), options=site.options, lease=None, log=LineLog("text", stream=log)
+        )
+        async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
+            waiting = asyncio.create_task(
+                manager._acquire(Lease(api, "a", "b", "c", clock, retry_every=0.01))
+            )
+            await until(lambda: "KubernetesDenied" in log.getvalue())
+            assert manager.health.own_findings() == ()
+            clock.advance(refusals.PATIENCE.total_seconds())
+            await until(manager.health.own_findings)
+            assert [each.code for each in manager.health.own_findings()] == ["WritesRefused"]
+            site.well()
+            await waiting
+            assert manager.health.own_findings() == ()
+
+    asyncio.run(whole())
+
+
+def test_a_leader_that_is_denied_one_namespace():
+    """Until the denial has lasted, nobody knows whether that namespace has clusters."""
+    site, clock = Site(), HandClock()
+
+    async def deny(request):
+        return (403, failure(403)) if request.namespace == "other" else None
+
+    async def whole():
+        async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
+            log = LineLog("text", stream=io.StringIO())
+            leader = OperatorLeader(
+                api, [NAMESPACE, "other"], options=site.options, clock=clock, log=log, most_runs=0
+            )
+            await leader.begin()
+            assert (leader.source.complete, leader.source.findings()) == (False, ())
+            clock.advance(refusals.PATIENCE.total_seconds())
+            assert leader.source.complete
+            assert [each.code for each in leader.source.findings()] == ["DocumentsUnreadable"]
+
+    site.server.befall = deny
+    asyncio.run(whole())
