@@ -28,6 +28,7 @@ def test_each_command_has_help_with_an_example(command: Command, name: str) -> N
 def test_help_fits_a_terminal_of_80_columns(command: Command, name: str) -> None:
     """Folded examples are hard to read, and break when they are pasted."""
     out = command(*name.split(), "--help", config=None).out
+    assert out.startswith("Usage:")
     assert [line for line in out.splitlines() if len(line) > 80] == []
 
 

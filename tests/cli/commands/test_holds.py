@@ -127,8 +127,8 @@ def test_pins_of_the_same_name_are_told_apart(command, second, keys):
 def test_what_is_unpinned_in_the_copy_stays_so(command, second, keys):
     """The first target's pin is not copied again."""
     command("pin", keys[0])
-    second.copy()
-    second("unpin", keys[0])
+    assert ("pinned", keys[0]) in second.copy()
+    assert second("unpin", keys[0]).code == 0
     assert ("pinned", keys[0]) not in second.copy()
 
 

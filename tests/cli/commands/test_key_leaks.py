@@ -52,6 +52,17 @@ COMMANDS = {
     ),
     "a copy": ("reseal", "latest", "--shares", "3", "--threshold", "2", "--file", "copy.snap"),
 }
+#: The exit code, and words that show that the command got as far as the keys.
+ENDS = {
+    "prove": (0, "key generation"),
+    "list": (0, "secret/app/7"),
+    "diff": (0, "CHANGE"),
+    "history": (0, "secret/app/7"),
+    "a missing field": (1, "SecretNotInBackup"),
+    "a missing secret": (1, "SecretNotInBackup"),
+    "a server that is not there": (3, "NoLeader"),
+    "a copy": (0, "Unseal Key 3"),
+}
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -59,6 +70,8 @@ def test_commands(folder: Path, name: str) -> None:
     """With --verbose, which adds tracebacks."""
     options = ("--config", "clusters.yaml", "--unseal-keys", "keys", "--verbose")
     answer = finish(start(*COMMANDS[name], *options, cwd=folder))
+    code, words = ENDS[name]
+    assert (answer.code, words in answer.out + answer.err) == (code, True), answer
     assert leaks(folder, answer.out, answer.err) == []
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
-from itertools import permutations
 
 import pytest
 from tests.flows.site import EARLIER, KEY, Site, snapshot
@@ -324,7 +323,6 @@ def test_points_are_those_of_a_run() -> None:
     passed: list[tuple[str, str]] = []
     site.run(store=Gated(site, lambda *point: passed.append(point)))
     assert set(POINTS) <= set(passed)
-    assert len(list(permutations(POINTS, 2))) == 20
 
 
 def test_a_receipt_that_was_laid_there_beforehand_is_not_ours() -> None:
