@@ -17,6 +17,8 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, cast
 
+from tests.executor.signalling import signal_run
+
 from bao_backup.core.restore.settings import from_environment
 from bao_backup.executor.restore import RestorePorts, run_restore
 from bao_backup.flows.restore.server import RestoreRetryPolicy
@@ -46,8 +48,10 @@ class Point:
     def _cause(self, when: str, method: str) -> None:
         if f"{when}:{method}:{self._calls[method]}" != self._where:
             return
-        if self._what in {"KILL", "TERM"}:
-            os.kill(os.getpid(), signal.Signals[f"SIG{self._what}"])
+        if self._what == "KILL":
+            os.kill(os.getpid(), signal.SIGKILL)
+        if self._what == "TERM":
+            signal_run()
             return
         file = Path(self._what)
         file.with_suffix(".reached").touch()

@@ -1,12 +1,22 @@
-"""A clock that ends its process at a moment that nothing else reveals."""
+"""Signals at moments that nothing else reveals."""
 
 from __future__ import annotations
 
+import inspect
 import os
 import signal
 from datetime import datetime
 
+from tests.harness.process import wait_until
+
 from bao_backup.adapters.system import SystemClock
+
+
+def signal_run(number: signal.Signals = signal.SIGTERM) -> None:
+    """Send the signal to this process, and wait until its run knows: only the main thread handles signals."""
+    stop = inspect.getclosurevars(signal.getsignal(number)).nonlocals["stop"]
+    os.kill(os.getpid(), number)
+    wait_until("the signal's handler", lambda: stop.error() is not None, seconds=10)
 
 
 class SignallingClock(SystemClock):
@@ -20,5 +30,5 @@ class SignallingClock(SystemClock):
         """Aware, in UTC."""
         self._asked += 1
         if self._asked == 2:
-            os.kill(os.getpid(), self._number)
+            signal_run(self._number)
         return super().now()

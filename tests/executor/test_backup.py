@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import time
 from collections.abc import Iterator
@@ -12,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 from tests.cli.commands.test_diff import archive
 from tests.executor.runs import SECRET, SETTINGS, Run
-from tests.executor.signalling import SignallingClock
+from tests.executor.signalling import SignallingClock, signal_run
 from tests.flows.backup.test_retention import rewrite
 from tests.flows.catalog.test_inventory_watch import holding
 from tests.flows.site import EARLIER, KEY, SLOT
@@ -118,7 +117,7 @@ def test_a_signal_while_the_settings_are_read_has_a_result(run: Run) -> None:
     """Not the sudden death that a signal is by default."""
 
     def load() -> RunSettings:
-        os.kill(os.getpid(), signal.SIGTERM)
+        signal_run()
         return run.settings
 
     run.end(load)
@@ -263,7 +262,7 @@ def test_a_signal_during_retention_leaves_a_success(run: Run) -> None:
     class Signalled(FaultyStore):
         def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
             if [method for method, _ in self.calls].count("list"):  # the first one looks for other backups
-                os.kill(os.getpid(), signal.SIGTERM)
+                signal_run()
             return super().list(prefix, after=after)
 
     run.site.run(key=EARLIER.replace("01-00", "01-30"))

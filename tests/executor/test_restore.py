@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import signal
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 from tests.executor.restores import SECRET, RestoreRun
-from tests.executor.signalling import SignallingClock
+from tests.executor.signalling import SignallingClock, signal_run
 from tests.flows.restore.site import FOREIGN, PLACE, sha256
 from tests.flows.site import EARLIER
 
@@ -133,7 +132,7 @@ def test_no_is_no(run: RestoreRun) -> None:
 
 def test_a_signal_while_a_person_thinks_ends_it(run: RestoreRun) -> None:
     """Exit 7."""
-    run.on_proposal = lambda _proposal: os.kill(os.getpid(), signal.SIGTERM)
+    run.on_proposal = lambda _proposal: signal_run()
     ended = run.end()
     assert (ended.result.exit_code, ended.result.reason) == (7, "Interrupted")
     assert (run.site.cluster.submissions, run.held) == (0, [])
@@ -142,7 +141,7 @@ def test_a_signal_while_a_person_thinks_ends_it(run: RestoreRun) -> None:
 @pytest.mark.parametrize("words", ["backing up the old data", "sending"])
 def test_a_signal_before_the_server_has_it_ends_it(run: RestoreRun, words: str) -> None:
     """Exit 7: the server's data is unchanged, and the lock is released."""
-    run.site.reporter.at_words = (words, lambda: os.kill(os.getpid(), signal.SIGTERM))
+    run.site.reporter.at_words = (words, signal_run)
     ended = run.end()
     assert (ended.result.exit_code, ended.result.reason) == (7, "Interrupted")
     assert (run.site.data(), run.site.cluster.applied) == ("new", [])
@@ -152,7 +151,7 @@ def test_a_signal_before_the_server_has_it_ends_it(run: RestoreRun, words: str) 
 def test_a_signal_after_the_server_has_it_leaves_it_unknown(run: RestoreRun) -> None:
     """Exit 9, because the run stops watching."""
     run.site.cluster.looks_until_applied = 50
-    run.site.reporter.at_words = ("waiting for the server", lambda: os.kill(os.getpid(), signal.SIGTERM))
+    run.site.reporter.at_words = ("waiting for the server", signal_run)
     ended = run.end()
     assert (ended.result.exit_code, ended.result.reason) == (9, "RestoreUnknown")
     assert "ended by SIGTERM" in ended.result.message

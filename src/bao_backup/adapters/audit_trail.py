@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
+from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 
@@ -68,12 +69,16 @@ def write_record(command: str, about: Mapping[str, object], outcome: str) -> Non
     syslog.syslog(syslog.LOG_NOTICE, line)
     if file := os.environ.get(FILE, ""):
         try:
-            # One short write in append mode: lines of several processes do not mix.
-            with open(file, "ab", buffering=0, opener=_private) as trail:
-                trail.write(line.encode() + b"\n")
+            within(FILE_SECONDS, lambda: _append(file, line))
         except OSError as error:
             why = f"{file} cannot be written: {(error.strerror or 'it failed').lower()}"
             raise ConfigurationError("write the audit trail", why, hint=f"correct {FILE}") from error
+
+
+def _append(file: str, line: str) -> None:
+    # One short write in append mode: lines of several processes do not mix.
+    with open(file, "ab", buffering=0, opener=_private) as trail:
+        trail.write(line.encode() + b"\n")
 
 
 def _private(path: str, flags: int) -> int:

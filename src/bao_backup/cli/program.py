@@ -11,9 +11,10 @@ import click
 from click.exceptions import NoArgsIsHelpError
 
 from bao_backup import __version__
+from bao_backup.blocking import HAND_OVER
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.help import group_options
-from bao_backup.cli.invocation import Invocation
+from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -230,6 +231,7 @@ def _dispatch(arguments: list[str], invocation: Invocation) -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         # File names may hold bytes that are not text, and a terminal may support few characters.
         sys.stdout.reconfigure(errors="backslashreplace")
+    HAND_OVER.set(in_context)
     try:
         with answering_interrupts(), program.make_context(NAME, arguments, obj=invocation) as context:
             code = program.invoke(context)

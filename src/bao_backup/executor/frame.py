@@ -12,15 +12,16 @@ from msgspec.structs import replace
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.system import keep_freed_memory
 from bao_backup.core.errors.base import BaoBackupError, InternalError
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
-from bao_backup.executor.result_file import leave_result
+from bao_backup.executor.result_file import check_folder_of, leave_result
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Clock, Reporter
 from bao_backup.wiring import stopped_by_signals
 
 #: Chunks are at most 1 MiB. malloc must keep larger blocks than that.
 KEPT_BLOCK = 8 * 1024 * 1024
+#: Seconds for reading the settings, which name the deadline. A file with 10,000 clusters takes a minute.
+LOAD_SECONDS = 300.0
 
 
 class Settings(Protocol):
@@ -79,16 +80,16 @@ def run_framed(  # noqa: PLR0913 - most are keywords
     Raises ConfigurationError, before the run starts, if the folder for the result does not exist.
     Raises InternalError if the result cannot be written.
     """
-    if result_file is not None and not result_file.parent.is_dir():
-        raise ConfigurationError(f"write the result {result_file}", "the folder does not exist")
+    if result_file is not None:
+        check_folder_of(result_file)
     started = clock.now()
     keep_freed_memory(KEPT_BLOCK)
     with stopped_by_signals(last=last) as cancellation:
         try:
-            settings = load()
+            cancellation.limit(LOAD_SECONDS, None)
+            settings = cancellation.wait_for(load, 0)
             cancellation.raise_if_cancelled()
-            if settings.deadline_seconds is not None:
-                cancellation.limit(settings.deadline_seconds, deadline_setting)
+            cancellation.limit(settings.deadline_seconds, deadline_setting)
             outcome = run(settings, RunContext(clock, cancellation, reporter))
         except BaseException as error:
             if isinstance(error, KeyboardInterrupt | SystemExit):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from datetime import datetime
@@ -12,7 +13,7 @@ from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
@@ -100,7 +101,8 @@ def execute_restore(
 ) -> RestoreOutcome:
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
     started = context.clock.now()
-    source, safety = stores_of(settings, environment, ports)
+    stop = context.cancellation
+    source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
     flow = RestoreFlow(
         settings,
         bao=ports.bao(settings.bao),
@@ -113,10 +115,10 @@ def execute_restore(
     )
     try:
         with flow:
-            proposal = flow.prove()
-            agree(proposal, context.cancellation)
+            proposal = stop.wait_for(flow.prove)
+            agree(proposal, stop)
             with hold():
-                done = flow.carry_out(proposal)
+                done = _carry_out(settings, flow, proposal, stop)
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
@@ -133,6 +135,26 @@ def execute_restore(
         )
         return RestoreOutcome(result, known)
     return RestoreOutcome(restored(done), restored=done)
+
+
+def _carry_out(
+    settings: RestoreSettings, flow: RestoreFlow, proposal: Proposal, stop: Cancellation
+) -> CompletedRestore:
+    """If the restore is given up after its snapshot was sent, its outcome is unknown."""
+    ended = threading.Event()
+
+    def work() -> CompletedRestore:
+        try:
+            return flow.carry_out(proposal)
+        finally:
+            ended.set()
+
+    try:
+        return stop.wait_for(work)
+    except InterruptedRunError as error:
+        if ended.is_set() or not flow.submitted:
+            raise
+        raise RestoreUnknownError(f"restore {settings.namespace}/{settings.name}", error.why) from error
 
 
 def _unforeseen(settings: RestoreSettings, flow: RestoreFlow, error: BaseException) -> BaoBackupError:

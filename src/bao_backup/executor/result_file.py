@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.audit_trail import current_user
+from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import encode_result, failed
 
@@ -28,10 +30,17 @@ def failure_left_in(file: Path | None, started: datetime) -> Iterator[None]:
         raise
 
 
+def check_folder_of(file: Path) -> None:
+    """Raise ConfigurationError if the result's folder is missing. One that hangs fails only the writing."""
+    with suppress(TimeoutError):
+        if not within(FILE_SECONDS, file.parent.is_dir):
+            raise ConfigurationError(f"write the result {file}", "the folder does not exist")
+
+
 def leave_result(file: Path, result: Result) -> None:
     """Write the result. Raises InternalError, with the result in its hint, if that fails."""
     try:
-        write_result(file, result)
+        within(FILE_SECONDS, lambda: write_result(file, result))
     except OSError as error:
         why = (error.strerror or "failed").lower()
         hint = f"the run itself ended with {result.reason}: {result.message}"

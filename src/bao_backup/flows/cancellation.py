@@ -6,10 +6,16 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import TypeVar
 
+from bao_backup.blocking import Call
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.ports import Clock
 
+T = TypeVar("T")
+
+#: Seconds that a cancelled run has to clean up: more than the abort of an upload, less than `serve` waits.
+GRACE = 15.0
 #: A waiting run notices a cancellation after at most so many seconds.
 LONGEST_NAP = 0.1
 
@@ -28,10 +34,12 @@ class Cancellation:
         self._clock = clock
         self._limit = seconds
         self._deadline = None if seconds is None else clock.monotonic() + seconds
-        self._setting = ""
+        self._setting: str | None = ""
         self._asked = False
         self._why = ""
         self._closers: list[Callable[[], None]] = []
+        self._pause_limit: float | None = None
+        self._checked = time.monotonic()
 
     def cancel(self, why: str) -> None:
         """Cancel the run. Safe in a signal handler. Only the first reason counts."""
@@ -40,10 +48,17 @@ class Cancellation:
             self._asked = True
         self.wake()
 
-    def limit(self, seconds: float, setting: str = "") -> None:
-        """Set the deadline to so many seconds from now. `setting` names its source, if no backup's."""
+    def limit(self, seconds: float | None, setting: str | None = "") -> None:
+        """Set the deadline to so many seconds from now, or with None to never.
+
+        `setting` names its source, if no backup's. None: nobody can set it.
+        """
         self._limit, self._setting = seconds, setting
-        self._deadline = self._clock.monotonic() + seconds
+        self._deadline = None if seconds is None else self._clock.monotonic() + seconds
+
+    def limit_pauses(self, seconds: float) -> None:
+        """Let `wait_for` give up work that makes no progress for so long. For runs without a deadline."""
+        self._pause_limit = seconds
 
     def wake(self) -> None:
         """Call the functions of `closing`, which end blocked reads."""
@@ -72,14 +87,43 @@ class Cancellation:
             return InterruptedRunError("run", self._why)
         if self.remaining == 0.0:
             hint = f"raise {self._setting}, or find out what is slow" if self._setting else None
+            if self._setting is None:
+                hint = "check that the disks with the configuration and the Secrets answer"
             return DeadlineError("run", f"its deadline of {self._limit:g} s passed", hint=hint)
         return None
 
     def raise_if_cancelled(self) -> None:
         """Raise InterruptedRunError or DeadlineError if the run must end."""
+        self._checked = time.monotonic()
         error = self.error()
         if error is not None:
             raise error
+
+    def wait_for(self, work: Callable[[], T], grace: float = GRACE, *, reads_only: bool = False) -> T:
+        """Do the work in a thread, so that the run ends also while a system call or a library is blocked.
+
+        Raises the work's error, or this run's if the work outlasts it by `grace` seconds. Work that only
+        reads gets no grace after a signal.
+        """
+        returned: list[T] = []
+        self._checked = time.monotonic()
+        call, give_up_at = Call(lambda: returned.append(work())), None
+        try:
+            while not call.has_ended():
+                if (error := self.error()) is not None:
+                    give_up_at = give_up_at or time.monotonic() + grace
+                    if time.monotonic() >= give_up_at or (reads_only and self._asked):
+                        raise error
+                elif self._pause_limit and time.monotonic() - self._checked > self._pause_limit + grace:
+                    self.cancel("it made no progress")
+                    why = f"it made no progress for {self._pause_limit:g} s"
+                    raise DeadlineError("run", why, hint="check that the target answers, then run it again")
+        except (KeyboardInterrupt, SystemExit):
+            self.cancel("the caller ended it")
+            call.has_ended(grace)
+            raise
+        call.raise_its_error()
+        return returned[0]
 
     def wait(self, seconds: float) -> None:
         """Wait. Raises an error as soon as the run is cancelled or its deadline passes."""

@@ -8,17 +8,31 @@ import shutil
 import sys
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 import msgspec
 
+from bao_backup.blocking import within
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
 from bao_backup.terminal.table import Layout, format_table
 
+_LOOK_SECONDS = 2.0
 #: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
 _EXTRA = re.compile(r"'/path/to/bao-backup\[([\w,]+)\]'")
+
+
+class ShareablePath(click.Path):
+    """A path that may be on a share that hangs. Then the run's deadline ends the wait, and tells somebody."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        try:
+            return within(_LOOK_SECONDS, partial(super().convert, value, param, ctx))
+        except TimeoutError:
+            return Path(value)
+
 
 output_option = click.option(
     "--output",
@@ -34,7 +48,7 @@ quiet_option = click.option("--quiet", "-q", is_flag=True, help="Print no progre
 #: For commands that a manager starts: it reads the file when the command has ended.
 result_option = click.option(
     "--result",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=ShareablePath(path_type=Path, dir_okay=False),
     envvar="BACKUP_RESULT_PATH",
     help="Write the result into this file as JSON. In a Job: /dev/termination-log.",
 )

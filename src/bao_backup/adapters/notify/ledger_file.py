@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
@@ -16,23 +17,26 @@ class LedgerFile:
 
     def load(self) -> bytes:
         try:
-            return self._file.read_bytes()
+            return within(FILE_SECONDS, self._file.read_bytes)
         except FileNotFoundError:
             return b""
         except OSError as error:
             raise self._error("read", error) from error
 
     def save(self, content: bytes) -> None:
-        partial = self._file.with_suffix(".partial")
         try:
-            self._file.parent.mkdir(0o700, parents=True, exist_ok=True)
-            with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:
-                out.write(content)
-                out.flush()
-                os.fsync(out.fileno())
-            partial.replace(self._file)
+            within(FILE_SECONDS, lambda: self._write(content))
         except OSError as error:
             raise self._error("write", error) from error
+
+    def _write(self, content: bytes) -> None:
+        partial = self._file.with_suffix(".partial")
+        self._file.parent.mkdir(0o700, parents=True, exist_ok=True)
+        with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:
+            out.write(content)
+            out.flush()
+            os.fsync(out.fileno())
+        partial.replace(self._file)
 
     def _error(self, verb: str, error: OSError) -> ConfigurationError:
         why = (error.strerror or "failed").lower()

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import threading
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -11,13 +9,14 @@ from pathlib import Path
 from typing import Generic, NamedTuple, Self, TypeVar
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.errors.base import BaoBackupError, DeadlineError
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
+from bao_backup.core.run.settings import DEFAULT_DEADLINE
 from bao_backup.executor.backup import hold_own_claim
 from bao_backup.executor.frame import run_framed
 from bao_backup.executor.result_file import failure_left_in
-from bao_backup.flows.cancellation import LONGEST_NAP, Cancellation
+from bao_backup.flows.cancellation import GRACE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Reporter
 from bao_backup.wiring import stopped_by_signals
@@ -25,10 +24,6 @@ from bao_backup.wiring import stopped_by_signals
 Order = TypeVar("Order")
 Plan = TypeVar("Plan")
 Done = TypeVar("Done")
-T = TypeVar("T")
-
-#: Seconds that a cancelled task has to clean up: more than the abort of an upload, less than `serve` waits.
-GRACE = 15.0
 
 
 @dataclass(frozen=True)
@@ -52,6 +47,7 @@ class TaskKind(Generic[Order, Plan, Done]):
 
 class _Limit(NamedTuple):
     deadline_seconds: float | None
+    pause_seconds: float
 
 
 @dataclass(frozen=True)
@@ -71,6 +67,7 @@ def run_task(
     result_file: Path | None,
     reporter: Reporter,
     on_plan: Callable[[Plan], None] | None = None,
+    pause: Callable[[], float] = lambda: DEFAULT_DEADLINE,
 ) -> tuple[Done, Result]:
     """Run the task as the last work of this process, and write its result.
 
@@ -81,6 +78,7 @@ def run_task(
         result_file: where to write the result; None: nowhere.
         reporter: receives the progress.
         on_plan: receives the plan before it is executed.
+        pause: reads how many seconds the task may make no progress.
 
     Raises the error that ended the task without an outcome, after its result is written.
     """
@@ -88,18 +86,19 @@ def run_task(
     clock = SystemClock()
     started = clock.now()
 
-    def run(_limit: _Limit, context: RunContext) -> _Ended[Done]:
+    def run(limit: _Limit, context: RunContext) -> _Ended[Done]:
+        context.cancellation.limit_pauses(limit.pause_seconds)
         order, plan = _plan(kind, load, context)
         if on_plan is not None:
             on_plan(plan)
-        done = _wait_for(lambda: kind.execute(order, plan, context), context.cancellation, kind.grace)
+        done = context.cancellation.wait_for(lambda: kind.execute(order, plan, context), kind.grace)
         return _Ended(kind.result_of(done, started, clock.now()), done)
 
     def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _Ended[Done]:
         return _Ended(failed(error, started=began, finished=finished), error)
 
     ended = run_framed(
-        lambda: _Limit(seconds()),
+        lambda: _Limit(seconds(), pause()),
         run,
         fail,
         doing=kind.doing,
@@ -130,33 +129,4 @@ def _plan(
         order = load()
         return order, kind.plan(order, context)
 
-    return _wait_for(work, context.cancellation, GRACE, reads_only=True)
-
-
-def _wait_for(work: Callable[[], T], stop: Cancellation, grace: float, *, reads_only: bool = False) -> T:
-    """Do the work in a thread, since no signal handler runs while a store's library waits for an answer.
-
-    Raises the error of `stop` if the work outlasts it by `grace` seconds. Work that only reads gets no grace
-    after a signal.
-    """
-    returned: list[T] = []
-    raised: list[BaseException] = []
-
-    def keep() -> None:
-        try:
-            returned.append(work())
-        except BaseException as error:  # noqa: BLE001 - the waiting thread raises it
-            raised.append(error)
-
-    thread = threading.Thread(target=keep, name="task", daemon=True)
-    thread.start()
-    give_up_at = None
-    while thread.is_alive():
-        if (error := stop.error()) is not None:
-            give_up_at = give_up_at or time.monotonic() + grace
-            if time.monotonic() >= give_up_at or (reads_only and not isinstance(error, DeadlineError)):
-                raise error
-        thread.join(LONGEST_NAP)
-    if raised:
-        raise raised[0]
-    return returned[0]
+    return context.cancellation.wait_for(work, reads_only=True)

@@ -6,18 +6,21 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from enum import IntEnum
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import click
 from click.core import ParameterSource
 
+from bao_backup.blocking import within
 from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
 from bao_backup.cli.program import as_our_error
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.manager import ManagerSelection, manager_options, state_option
 from bao_backup.cli.selection.target import select_every_cluster
-from bao_backup.core.errors.base import one_line
+from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Finding, Severity, worst_of
 from bao_backup.core.health.target import target_findings
@@ -91,6 +94,13 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
     metavar="DURATION",
     help="Ask no manager, only the target: a good backup must be at most this old, e.g. 26h.",
 )
+@click.option(
+    "--timeout",
+    type=Seconds(min=0, min_open=True),
+    default=25,
+    metavar="DURATION",
+    help="Answer UNKNOWN after this time, before the monitor kills its plugin. Default: 25s.",
+)
 @state_option()
 @manager_options
 @click.option(
@@ -101,6 +111,7 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
 def health_command(
     *,
     max_age: str | None,
+    timeout: float,
     state: Path,
     manager: ManagerSelection | None,
     namespaces: tuple[str, ...],
@@ -112,7 +123,34 @@ def health_command(
     It asks the manager, and a manager that does not run is critical. With --max-age it asks only the target.
     There, a backup does not count if it is recorded as damaged, lacks its receipt, or is dated in the future.
     """
-    now, of_manager = datetime.now(UTC), tuple[Finding, ...]()
+    now = datetime.now(UTC)
+    try:
+        ask = partial(_ask, max_age, state, manager, namespaces, source, now)
+        of_manager, clusters = within(timeout, ask)
+    except TimeoutError as error:
+        whom = "the manager" if max_age is None else "the target"
+        hint = f"check that {whom} answers, or raise --timeout"
+        raise DeadlineError(f"ask {whom}", f"no answer within {timeout:g} s", hint=hint) from error
+    named = [("", each) for each in of_manager]
+    named += [(f"{each.namespace}/{each.name} ", finding) for each in clusters for finding in each.findings]
+    verdict = _VERDICTS[worst_of(finding for _, finding in named)]
+    if not clusters and verdict is not Verdict.CRITICAL:
+        hint = "check --cluster and --namespace, and that the documents exist"
+        raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
+    words = _describe_findings(named) if named else _describe_healthy(clusters, now)
+    return _answer(output, verdict, words, of_manager, clusters)
+
+
+def _ask(
+    max_age: str | None,
+    state: Path,
+    manager: ManagerSelection | None,
+    namespaces: tuple[str, ...],
+    source: ClusterSelection,
+    now: datetime,
+) -> tuple[tuple[Finding, ...], list[_Cluster]]:
+    """The findings of the manager itself, and the clusters."""
+    of_manager = tuple[Finding, ...]()
     if max_age is not None:
         _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), "--max-age asks no manager")
         clusters = _ask_target(source, namespaces, _parse_age(max_age), now)
@@ -131,14 +169,7 @@ def health_command(
             if not source.cluster
             or f"{each.namespace}/{each.name}" in {source.cluster, f"default/{source.cluster}"}
         ]
-    named = [("", each) for each in of_manager]
-    named += [(f"{each.namespace}/{each.name} ", finding) for each in clusters for finding in each.findings]
-    verdict = _VERDICTS[worst_of(finding for _, finding in named)]
-    if not clusters and verdict is not Verdict.CRITICAL:
-        hint = "check --cluster and --namespace, and that the documents exist"
-        raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
-    words = _describe_findings(named) if named else _describe_healthy(clusters, now)
-    return _answer(output, verdict, words, of_manager, clusters)
+    return of_manager, clusters
 
 
 def _refuse(names: Sequence[str], why: str) -> None:
