@@ -180,8 +180,9 @@ class Catalogue:
             self._put(dict(objects[start : start + AT_ONCE]))
 
     def count(self, prefix: str) -> int:
-        """How many objects there are."""
-        return len(self._target.minio.root.keys_in(self._target.bucket, f"{prefix}/"))
+        """How many objects there are, outside the history."""
+        keys = self._target.minio.root.keys_in(self._target.bucket, f"{prefix}/")
+        return sum("/history/" not in key for key in keys)
 
     def _put(self, contents: Mapping[str, bytes]) -> None:
         """With one request: MinIO unpacks an archive where it is told to."""

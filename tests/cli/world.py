@@ -115,8 +115,9 @@ class World:
         return key
 
     def files(self) -> set[str]:
-        """The keys of all files in the target."""
-        return {str(file.relative_to(self.target)) for file in self.target.rglob("*") if file.is_file()}
+        """The keys of all files in the target, outside the history."""
+        files = (file for file in self.target.rglob("*") if file.is_file() and file.parent.name != "history")
+        return {str(file.relative_to(self.target)) for file in files}
 
 
 def receipt_of(key: str, body: bytes, taken: datetime) -> bytes:

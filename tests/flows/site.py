@@ -13,7 +13,7 @@ from tests.flows.runs import run_to
 from bao_backup.core.catalog.attestation import SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import parse_attestation_key, parse_key, receipt_key
+from bao_backup.core.catalog.names import parse_attestation_key, parse_history_key, parse_key, receipt_key
 from bao_backup.core.catalog.receipt import decode_receipt
 from bao_backup.core.catalog.retention import Plan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
@@ -149,8 +149,12 @@ class Site:
     # --- what is there -------------------------------------------------------------------------
 
     def visible(self) -> list[str]:
-        """All that is visible."""
-        return [stored.key for stored in self.store.list("")]
+        """All that is visible, outside the history."""
+        return [stored.key for stored in self.store.list("") if not parse_history_key(stored.key, PREFIX)]
+
+    def history(self) -> list[str]:
+        """The keys of the history's records."""
+        return [stored.key for stored in self.store.list("") if parse_history_key(stored.key, PREFIX)]
 
     def body(self, key: str) -> bytes:
         """An object."""

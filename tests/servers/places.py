@@ -20,7 +20,7 @@ class Place(Protocol):
         ...
 
     def visible(self) -> list[str]:
-        """All that a user can see there."""
+        """All that a user can see there, outside the history."""
         ...
 
     def read(self, key: str) -> bytes:
@@ -55,7 +55,7 @@ class BucketPlace:
         }
 
     def visible(self) -> list[str]:
-        return self._owner.keys_in(self.bucket)
+        return [key for key in self._owner.keys_in(self.bucket) if "/history/" not in key]
 
     def read(self, key: str) -> bytes:
         return self._owner.get(self.bucket, key)
@@ -78,7 +78,7 @@ class FolderPlace:
         return {"provider": "file", "path": str(self.path)}
 
     def visible(self) -> list[str]:
-        return sorted(name for name in self._files() if not _hidden(name))
+        return sorted(name for name in self._files() if not _hidden(name) and "/history/" not in name)
 
     def read(self, key: str) -> bytes:
         return (self.path / key).read_bytes()

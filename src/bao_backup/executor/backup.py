@@ -153,7 +153,11 @@ def _finish(
             # Nobody knows what the new backup has lost, so nothing may be dropped.
             retention = RetentionOutcome(kept=0, failed=(fault,))
         else:
-            retention = apply_retention(settings.retention, taken, store, backups, bao, context, trusted)
+            lost: list[str] = []
+            retention = apply_retention(
+                settings.retention, taken, store, backups, bao, context, trusted, lost.append
+            )
+            warnings += tuple(lost)
         warnings += tuple(f"not dropped: {line}" for line in retention.failed)
     elif fault:
         warnings += (fault,)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 
 from bao_backup.core.catalog.attestation import PublicKey
@@ -28,7 +28,8 @@ def apply_retention(
     backups: Sequence[StoredBackup],
     bao: Bao,
     context: RunContext,
-    trusted: Sequence[PublicKey] = (),
+    trusted: Sequence[PublicKey],
+    warn: Callable[[str], None],
 ) -> RetentionOutcome:
     """Delete those of the cluster's `backups` that the policy drops.
 
@@ -57,6 +58,8 @@ def apply_retention(
             unread=unread,
             receipts=receipts,
             listed={stored.key for stored in taken.listed} if taken.listed else None,
+            evidence_days=policy.evidence_days,
+            warn=warn,
         )
     except BaoBackupError as error:
         return RetentionOutcome(kept=0, failed=(error.why,))

@@ -173,7 +173,8 @@ def test_every_request_fails_once(request, name, way):
     assert hiccups.count >= (30 if calls is ALL else 4)
     assert len(site.way_back()) == 1
     assert (site.body(EARLIER), read(elsewhere, OLDEST)) == (site.old, site.new)
-    assert [key for key in keys(site.store) if "pre-restore" not in key] == [EARLIER, f"{EARLIER}.json"]
+    *kept, record = (key for key in keys(site.store) if "pre-restore" not in key)
+    assert (kept, record.rpartition("/")[0]) == ([EARLIER, f"{EARLIER}.json"], f"{PREFIX}/history")
 
 
 @pytest.mark.parametrize("name", STORES)

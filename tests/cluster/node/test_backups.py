@@ -98,8 +98,8 @@ def on_request(site: NodeSite) -> dict[str, Any]:
 
 
 def backup_keys(site: NodeSite, name: str) -> list[str]:
-    """The keys of a cluster's backups and receipts, without the statements that `verify` leaves."""
-    return [key for key in site.keys_of(name) if ".verified-" not in key]
+    """The keys of a cluster's backups and receipts, without the history and what `verify` leaves."""
+    return [key for key in site.keys_of(name) if ".verified-" not in key and "/history/" not in key]
 
 
 def test_a_request_by_the_command_line(site: NodeSite, on_request: dict[str, Any]) -> None:

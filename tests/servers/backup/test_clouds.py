@@ -144,7 +144,8 @@ def test_all_commands(full_openbao: RaftCluster, site: Site, cloud: Cloud, tmp_p
     assert file.read_bytes() == cloud.read(second)
     pruned = site.run("prune", "clouded", "--output", "json")
     assert pruned.json["outcome"]["dropped"] == [first.result["key"]], pruned.err
-    body, receipt, statement = cloud.visible()
+    body, receipt, statement, record = cloud.visible()
+    assert "/history/" in record
     assert (body, receipt) == (second, f"{second}.json")
     assert statement.startswith(f"{second}.verified-")
 

@@ -69,7 +69,7 @@ class Bucket:
 
     def visible(self) -> set[str]:
         """All keys."""
-        return set(self.minio.root.keys_in(self.name))
+        return {key for key in self.minio.root.keys_in(self.name) if "/history/" not in key}
 
 
 @pytest.fixture
@@ -157,4 +157,5 @@ def assert_pruned(settings: Target, credentials: dict[str, str], url: str, folde
     assert (listed.code, len(listed.out.splitlines())) == (0, 4), listed.err
     pruned = finish(start("prune", "--max-count", "1", *options, environment=plain_environment()))
     assert (pruned.code, pruned.err) == (0, "1 kept, 2 dropped\n")
-    assert [stored.key for stored in store.list("")] == [key, receipt_key(key)]
+    *kept, record = (stored.key for stored in store.list(""))
+    assert (kept, record.rpartition("/")[0]) == ([key, receipt_key(key)], "team a/default/prod/history")

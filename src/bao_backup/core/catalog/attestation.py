@@ -50,6 +50,8 @@ class AttestationKind(StrEnum):
     DRILLED = "drilled"
     #: The backup is a copy of another one under new unseal keys.
     RESEALED = "resealed"
+    #: A person deleted the backup, because it was bad. The history keeps this statement.
+    DISCARDED = "discarded"
 
     @property
     def predicate_type(self) -> str:

@@ -99,3 +99,16 @@ class ResealedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     original: str
     original_sha256: str
     tool: str
+
+
+class DiscardedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """`discarded`: a person deleted the backup, because it was bad."""
+
+    time: Moment
+    by: str
+    #: The person's.
+    reason: str
+    #: What was wrong with it: a reason of `docs/reference/errors.md`, and its message.
+    damage: str
+    message: str
+    tool: str

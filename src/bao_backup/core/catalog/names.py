@@ -38,8 +38,13 @@ _NAME = re.compile(
 )
 _ATTESTED = re.compile(
     r"(?P<key>.+\.snap)\."
-    r"(?P<what>taken|verified|damaged|shrunk|accepted|opened|drilled|resealed|pinned|unpinned)-"
+    r"(?P<what>taken|verified|damaged|shrunk|accepted|opened|drilled|resealed|pinned|unpinned|discarded)-"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z\.json"
+)
+# It ends like a receipt, since a prune may write no other name. No release takes it for one.
+_HISTORY = re.compile(
+    r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z"
+    r"-(?P<days>[1-9][0-9]{0,4})d-(?P<digest>[0-9a-f]{16})\.snap\.json"
 )
 # A Kubernetes name (RFC 1123), which is also safe as a part of a key.
 _OBJECT_NAME = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*")
@@ -180,6 +185,31 @@ def named_statements(keys: Iterable[str], kinds: Container[str]) -> list[Attesta
     """The statements of these kinds among the keys, the oldest first."""
     names = (name for name in map(parse_attestation_key, keys) if name is not None and name.what in kinds)
     return sorted(names, key=lambda name: name.moment)
+
+
+class HistoryName(NamedTuple):
+    """The parts of the key of a record in the history."""
+
+    #: The cluster's folder.
+    prefix: str
+    moment: datetime
+    #: How long it is kept at least.
+    days: int
+    digest: str
+
+
+def history_key(name: HistoryName) -> str:
+    """The key of a record in the history."""
+    return f"{name.prefix}/history/{_stamp(name.moment)}-{name.days}d-{name.digest}.snap.json"
+
+
+def parse_history_key(key: str, prefix: str) -> HistoryName | None:
+    """Parse the key of a record in the history of the cluster at `prefix`. Returns None for any other key."""
+    folder, _, name = key.rpartition("/")
+    found = _HISTORY.fullmatch(name) if folder == f"{prefix}/history" else None
+    if found is None or (moment := _moment(found)) is None:
+        return None
+    return HistoryName(prefix, moment, int(found["days"]), found["digest"])
 
 
 def backup_key_of_companion(key: str) -> str | None:

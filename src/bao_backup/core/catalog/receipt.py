@@ -69,6 +69,9 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     compared: bool = True
     #: What earlier backups held more, so that a loss adds up even after retention has deleted them.
     peaks: tuple[Peak, ...] = ()
+    #: The key of the newest good backup before it, so that a report can tell an outage from a deletion.
+    #: Empty: there was none. None: unknown, as in adopted and earlier receipts.
+    previous: str | None = None
     #: The end of the object's lock, if the target locks objects. The receipt has the same lock.
     locked_until: Moment | None = None
     tool: str

@@ -7,6 +7,9 @@ from datetime import datetime, timedelta
 
 from bao_backup.core.values import Value
 
+#: How long the history keeps the evidence of a deleted backup: a year, and the time to audit it.
+EVIDENCE_DAYS = 400
+
 
 class ClassPolicy(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The rules for one class of backups. 0 and None mean that a rule is not set."""
@@ -50,3 +53,5 @@ class RetentionPolicy(ClassPolicy, frozen=True, kw_only=True):
     locked_for: timedelta | None = None
     #: Whether to count backups that `verify` adopted.
     count_adopted: bool = False
+    #: How long the history keeps the evidence of a deleted backup.
+    evidence_days: int = EVIDENCE_DAYS

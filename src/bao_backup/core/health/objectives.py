@@ -82,7 +82,7 @@ def _of_backups(report: Report, document: OpenBaoCluster | None, objective: str)
 
 
 def _of_checks(report: Report, subject: str, kind: AttestationKind, objective: str) -> Objective:
-    checks = (each for backup in report.backups for each in backup.findings)
+    checks = (each for _, each in report.checks)
     age = min(
         (report.until - each.time for each in checks if each.kind is kind and each.passed), default=None
     )
@@ -96,17 +96,21 @@ def _of_checks(report: Report, subject: str, kind: AttestationKind, objective: s
 
 
 def _gap(report: Report, objective: Objective) -> Iterator[str]:
-    """An earlier gap is no fault: retention may have made it."""
+    """An earlier gap is no fault any more."""
     point = report.recovery_point
     if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
         gap = duration_in_words(point.end - point.start)
-        yield f"Two stored good backups are {gap} apart, which is more than the objective."
+        known = "No good backup was taken" if point.measured else "No good backup is known"
+        yield f"{known} for {gap}, which is more than the objective."
+    if point and point.unknown:
+        yield "A part of the time is not known: there is no record of it."
 
 
 def _faults(report: Report) -> Iterator[str]:
     if bad := sum(not each.good for each in report.backups):
         yield f"{count_in_words(bad, 'backup')} {'is' if bad == 1 else 'are'} not good."
-    if report.totals.failed:
-        yield f"{count_in_words(report.totals.failed, 'check')} failed."
+    # The failures of a deleted backup are in the tables. Nobody can mend them.
+    if failed := sum(not each.passed for backup in report.backups for each in backup.findings):
+        yield f"{count_in_words(failed, 'check')} failed."
     if rejected := len(report.rejected):
         yield f"{count_in_words(rejected, 'statement')} {'does' if rejected == 1 else 'do'} not count."

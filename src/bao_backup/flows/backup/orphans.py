@@ -15,17 +15,20 @@ from bao_backup.ports import Store
 
 def delete_orphaned_statements(
     store: Store, folder: str, now: datetime | None, listed: AbstractSet[str] | None
-) -> None:
+) -> AbstractSet[str]:
     """Delete them, but the trace of `accept` and `unpin` only when its time is over.
 
     `listed` are the keys of an earlier listing. What they show is looked at again: a backup may have arrived.
+    Returns the keys that were listed, here or earlier.
     """
     with suppress(StorageError):  # the next prune tries again
         if listed is None:
-            store.delete_many(list(_orphans({stored.key for stored in store.list(folder)}, now)))
+            listed = {stored.key for stored in store.list(folder)}
+            store.delete_many(list(_orphans(listed, now)))
         elif before := _orphans(listed, now):
             near = list_between(store, min(before.values()), max(before.values()))
             store.delete_many([key for key in _orphans({each.key for each in near}, now) if key in before])
+    return listed or set()
 
 
 def _orphans(keys: AbstractSet[str], now: datetime | None) -> dict[str, str]:

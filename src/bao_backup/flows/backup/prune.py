@@ -1,4 +1,4 @@
-"""Carries out a retention plan: deletes backups, their receipts first."""
+"""Carries out a retention plan: deletes backups, their receipts first, and keeps their evidence."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from bao_backup.core.catalog.holds import RELEASES
 from bao_backup.core.catalog.names import named_statements, receipt_key
 from bao_backup.core.catalog.receipt import locked_until
 from bao_backup.core.catalog.retention import Plan
+from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
@@ -23,6 +24,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.flows.backup.changes import check_newest_kept, find_pinned, list_between
+from bao_backup.flows.backup.evidence import EvidenceKeeper
 from bao_backup.flows.backup.orphans import delete_orphaned_statements
 from bao_backup.flows.backup.receipts import check_deleted, read_receipts
 from bao_backup.flows.cancellation import Cancellation
@@ -46,8 +48,8 @@ class _Left(NamedTuple):
     locked: Mapping[str, BaoBackupError] = MappingProxyType({})
 
 
-def _ignore(_error: BaoBackupError) -> None:
-    """Ignore the error, because the outcome contains it."""
+def _ignore(_news: object) -> None:
+    """For callers that only need the outcome."""
 
 
 def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
@@ -61,6 +63,8 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
     receipts: Mapping[str, bytes] = MappingProxyType({}),
     listed: AbstractSet[str] | None = None,
     batch: int = BATCH,
+    evidence_days: int = EVIDENCE_DAYS,
+    warn: Callable[[str], None] = _ignore,
 ) -> RetentionOutcome:
     """Delete the backups that the plan drops. A refused deletion does not stop the others.
 
@@ -78,7 +82,10 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         receipts: receipts that were read for the plan, by backup. The others are read here.
         listed: the keys of the folder when the plan was made. None: it is listed again for leftovers.
         batch: how many backups are deleted together, at first.
+        evidence_days: how long the history keeps the evidence of the deleted backups.
+        warn: is told if evidence is lost.
     """
+    keeper = EvidenceKeeper(store, plan, evidence_days, warn)
     dropped: list[str] = []
     failed: list[str] = []
     locked = 0
@@ -87,7 +94,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         on_failure(unreadable)
     waiting = (decision.backup for decision in plan.dropped)
     while batches := _next_batches(waiting, batch, large=not failed and len(dropped) >= LARGE_AFTER):
-        left = _drop_all(store, batches, plan, receipts, stop)
+        left = _drop_all(store, batches, plan, receipts, stop, keeper)
         for backup in chain.from_iterable(batches):
             error = left.errors.get(backup.key)
             if backup.key in left.locked:
@@ -99,7 +106,8 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
                 failed.append(f"{backup.key}: {error.why}")
                 on_failure(error)
     if dropped:
-        delete_orphaned_statements(store, dropped[0].rpartition("/")[0], plan.made, listed)
+        folder = dropped[0].rpartition("/")[0]
+        keeper.expire(folder, delete_orphaned_statements(store, folder, plan.made, listed))
     return RetentionOutcome(
         kept=len(plan.kept) + locked + len(failed) - len(unread),
         dropped=tuple(dropped),
@@ -118,10 +126,13 @@ def _drop_all(
     plan: Plan,
     held: Mapping[str, bytes],
     stop: Cancellation | None,
+    keeper: EvidenceKeeper,
 ) -> _Left:
     """As `_drop`, for all batches at the same time."""
     by_key = {batch[0].key: batch for batch in batches}
-    left = concurrently(lambda key: _drop(store, by_key[key], plan, held, stop), list(by_key)).values()
+    left = concurrently(
+        lambda key: _drop(store, by_key[key], plan, held, stop, keeper), list(by_key)
+    ).values()
     errors = {key: error for each in left for key, error in each.errors.items()}
     return _Left(errors, {key: error for each in left for key, error in each.locked.items()})
 
@@ -132,15 +143,18 @@ def _drop(
     plan: Plan,
     held: Mapping[str, bytes],
     stop: Cancellation | None,
+    keeper: EvidenceKeeper,
 ) -> _Left:
     """Delete the backups. Returns those that still exist, with the reason."""
     proven = [backup.key for backup in backups if backup.proven]
     receipts, unread = read_receipts(store, [key for key in proven if key not in held], stop)
     receipts |= {key: held[key] for key in proven if key in held}
-    if (ending := _ending(stop) or _change(store, plan)) is not None:
-        return _Left({backup.key: ending for backup in backups})
     locked = _still_locked(store, receipts, plan.made)
     free = [backup for backup in backups if backup.key not in unread and backup.key not in locked]
+    entries, waiting = keeper.read([] if _ending(stop) else free, receipts)
+    if (ending := _ending(stop) or _change(store, plan)) is not None:
+        return _Left({backup.key: ending for backup in backups})
+    free = [backup for backup in free if backup.key in entries]
     kept = store.delete_many([receipt_key(backup.key) for backup in free])
     pinned: Mapping[str, BaoBackupError] = {}
     try:
@@ -150,13 +164,16 @@ def _drop(
             key: ObjectLockedError(f"delete {store.location}/{key}", "somebody has just pinned it")
             for key in find_pinned(store, without_receipt, plan.made)
         }
+        # Not earlier: where nothing may be deleted, each run would write the same backups again.
+        unwritten = keeper.write([entries[key] for key in without_receipt if key not in pinned])
         refused = _delete_without_receipts(store, free, kept, pinned)
+        keeper.write_late(unwritten)
     except Exception as error:  # noqa: BLE001 - whatever it is, the receipts must come back
         refused = dict.fromkeys((backup.key for backup in free), _known(error))
     left = _restore_all(store, receipts, refused, stop)
     whole = {key: error for key, error in pinned.items() if left.get(key) is error}
     errors = {key: error for key, error in left.items() if key not in whole}
-    return _Left(unread | errors, locked | whole)
+    return _Left({**unread, **waiting, **errors}, locked | whole)
 
 
 def _change(store: Store, plan: Plan) -> BaoBackupError | None:

@@ -17,6 +17,7 @@ from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import parse_key, receipt_key
 from bao_backup.core.catalog.receipt import Receipt, Verification, encode_receipt, identity_of
+from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
     ObjectExistsError,
@@ -218,15 +219,18 @@ class BackupObject:
             stored, contents = head, read_whole(self._store, head, self._context)
 
     def _compare_and_sign(self, receipt: Receipt) -> Receipt:
-        """Both need the backups before this one, and share a listing."""
+        """Compare, name the previous backup, and sign. All three share a listing."""
         backups = None
         if self._watch is not None:
             receipt = self._watch.compare(receipt)
             backups = self._watch.backups
-        if self._signing_key is not None:
-            if backups is None:
-                backups = catalogue(self._store.list(self._settings.prefix), self._settings.prefix)
-            sign_receipt(self._store, receipt, backups, self._signing_key)
+        if backups is None and self._signing_key is not None:
+            backups = catalogue(self._store.list(self._settings.prefix), self._settings.prefix)
+        if backups is not None:
+            before = (each.key for each in good_backups(backups) if each.key != receipt.key)
+            receipt = replace(receipt, previous=next(before, ""))
+            if self._signing_key is not None:
+                sign_receipt(self._store, receipt, backups, self._signing_key)
         return receipt
 
     def _verify_replacement(self, stored: Stored, receipt: Receipt) -> None:

@@ -25,6 +25,7 @@ from bao_backup.core.errors.verification import (
     VerificationError,
 )
 from bao_backup.flows.catalog.attestations import attest, read_statement
+from bao_backup.flows.catalog.history import keep_statement
 from bao_backup.flows.catalog.holds.exemption import delete_mark, exempt_if_pinned
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.ports import Store
@@ -102,6 +103,8 @@ def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) ->
         if damaged and not _is_for(damaged, ruled_out):
             stays = damaged
             continue
+        if damaged:
+            _keep_in_history(source, name)
         try:
             delete_mark(_store_of(source), attestation_key(*name))
         except StorageDeniedError:
@@ -110,6 +113,13 @@ def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) ->
             if not (replaced and damaged and _is_for(damaged, WRONG_BYTES)):
                 raise
     return stays
+
+
+def _keep_in_history(source: SnapshotSource, name: AttestationName) -> None:
+    try:
+        keep_statement(_store_of(source), source.stored, attestation_key(*name), source.context.clock.now())
+    except StorageError as error:
+        source.context.reporter.report(f"warning: reports will lack the earlier damage: {error.message}")
 
 
 def _is_for(damaged: DamagedBackup, errors: Iterable[type[VerificationError]]) -> bool:

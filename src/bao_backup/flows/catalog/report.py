@@ -1,62 +1,53 @@
-"""Reads the receipts and the statements of a cluster's backups, for the report to an auditor."""
+"""Reads the evidence of a cluster's stored and deleted backups, for the report to an auditor."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import AttestationKind, PublicKey
-from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.doubts import doubt_about
-from bao_backup.core.catalog.evidence import DamagedBackup, DrilledBackup, ReadBackup
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.evidence import DiscardedBackup
+from bao_backup.core.catalog.history import Entry
 from bao_backup.core.catalog.holds import RELEASES, Release
+from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import (
-    KINDS_BY_NAME,
-    AttestationName,
+    HistoryName,
     attestation_key,
+    history_key,
     named_statements,
-    parse_attestation_key,
+    parse_history_key,
 )
-from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.report import (
-    RECEIPT_ARCHIVED,
-    REPORTED_KINDS,
-    Finding,
     RejectedStatement,
     Report,
     ReportedBackup,
-    recovery_point,
+    measure_recovery_point,
+    merged,
     recovery_time,
     totals,
 )
-from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.errors.keys import ArchiveForgedError, RecordsUnreadableError
-from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
-from bao_backup.core.errors.verification import VerificationError
-from bao_backup.flows.catalog.attestations import Statement, read_statement
+from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.errors.verification import UntrustedBackupError
+from bao_backup.flows.catalog.attestations import read_statement
 from bao_backup.flows.catalog.concurrent import concurrently
+from bao_backup.flows.catalog.examine import UNREADABLE, Examiner
+from bao_backup.flows.catalog.history import EntryObjects, read_record
 from bao_backup.flows.catalog.holds.read import holds_of, read_release
-from bao_backup.flows.catalog.key_proof import read_opening
-from bao_backup.flows.catalog.read import Readable, read_receipt
-from bao_backup.flows.catalog.signatures import signer_of
+from bao_backup.flows.catalog.read import Readable
 
-#: The check that finds each kind of damage. Any reading finds the others.
-_CHECK_OF_REASON = {
-    ArchiveForgedError.reason: AttestationKind.OPENED,
-    RecordsUnreadableError.reason: AttestationKind.OPENED,
-    DrillFailedError.reason: AttestationKind.DRILLED,
-}
-#: A statement with such an error does not count.
-_UNREADABLE = (VerificationError, ObjectNotFoundError, ObjectArchivedError)
+_NO_RECORD = "it was deleted without a record"
 
 
-class _Judged(NamedTuple):
-    """Whether a backup counts: the reason why not, its receipt, and who signed that."""
+class _Past(NamedTuple):
+    """What records of the history say. A backup may be there several times, and may still be stored."""
 
-    why: str
-    receipt: Receipt | None = None
-    signed_by: str = ""
+    backups: list[ReportedBackup]
+    discards: list[Release]
+    rejected: list[RejectedStatement]
 
 
 class ReportFlow:
@@ -74,171 +65,144 @@ class ReportFlow:
         self._trusted = trusted
         self._since = since
         self._now = now
+        self._examiner = Examiner(store, trusted, since, now, stored=True)
 
     def make(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
         """Examine the backups below `prefix`, which are sorted, the newest first. Raises StorageError."""
-        by_key = {
-            b.key: b for b in backups if b.taken >= self._since or b.damaged or any(self._statements(b))
-        }
-        examined = concurrently(lambda key: self._examine(by_key[key]), list(by_key))
-        reported = [backup for backup, _ in examined.values()]
-        restore_points = [b.taken for b in reported if b.good and by_key[b.key].kind not in KINDS_BY_NAME]
-        releases, invalid = self._releases(prefix)
+        keys = [stored.key for stored in self._store.list(prefix)]
+        past = self._history(prefix, keys)
+        checked = {each.key for each in past.backups if each.findings}
+        by_key = {b.key: b for b in backups if self._examiner.concerns(b) or b.key in checked}
+        examined = concurrently(lambda key: self._examiner.examine(by_key[key]), list(by_key))
+        stored = {key: backup for key, (backup, _) in examined.items()}
+        deleted = _with_history(stored, {backup.key for backup in backups}, past.backups)
+        listed = [each for each in deleted if each.taken >= self._since or each.findings]
+        known = [*stored.values(), *listed]
+        releases, invalid = self._releases(prefix, keys)
+        rejected = (*(each for _, some in examined.values() for each in some), *invalid, *past.rejected)
+        for_gaps = {each.key: each for each in (*self._last_before(backups), *stored.values(), *deleted)}
         return Report(
             location=self._store.location,
             prefix=prefix,
             since=self._since,
             until=self._now,
             trusted_keys=tuple(key.key_id for key in self._trusted),
-            totals=totals(reported, self._since),
-            recovery_point=recovery_point(
-                [*restore_points, *self._last_before(backups)], self._since, self._now
-            ),
-            recovery_time=recovery_time(reported),
-            backups=tuple(reported),
-            rejected=(*(each for _, rejected in examined.values() for each in rejected), *invalid),
-            older=len(backups) - len(reported),
+            totals=totals(known, self._since),
+            recovery_point=measure_recovery_point(list(for_gaps.values()), self._since, self._now),
+            recovery_time=recovery_time(known),
+            backups=tuple(stored.values()),
+            rejected=tuple(dict.fromkeys(rejected)),
+            older=len(backups) - len(stored),
             holds=tuple(hold for backup in backups for hold in holds_of(self._store, backup, self._now)),
-            releases=tuple(releases),
+            releases=tuple(
+                sorted(dict.fromkeys((*releases, *past.discards)), key=lambda each: each.time, reverse=True)
+            ),
+            deleted=tuple(listed),
         )
 
-    def _releases(self, prefix: str) -> tuple[list[Release], list[RejectedStatement]]:
-        """What people accepted and unpinned, the newest first. It outlives backups, so it needs a LIST."""
+    def _releases(self, prefix: str, keys: Iterable[str]) -> tuple[list[Release], list[RejectedStatement]]:
+        """What people accepted and unpinned, the newest first. These statements outlive their backups."""
         releases, rejected = [], []
-        for name in reversed(named_statements((stored.key for stored in self._store.list(prefix)), RELEASES)):
+        for name in reversed(named_statements(keys, RELEASES)):
             if name.moment >= self._since and name.backup.rpartition("/")[0] == prefix:
                 try:
                     releases.append(read_release(self._store, name, self._trusted))
-                except _UNREADABLE as error:
+                except UNREADABLE as error:
                     rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
         return releases, rejected
 
-    def _statements(self, backup: StoredBackup) -> Iterator[AttestationName]:
-        """The statements about the backup since the beginning of the report's time."""
-        for key in backup.attestations:
-            name = parse_attestation_key(key)
-            if name is not None and name.what in REPORTED_KINDS and name.moment >= self._since:
-                yield name
-
-    def _last_before(self, backups: Sequence[StoredBackup]) -> tuple[datetime, ...]:
-        """The time of the last good backup before the report's time: the first gap begins there."""
-        for backup in backups:
-            if backup.taken < self._since and backup.good and backup.kind not in KINDS_BY_NAME:
-                judged = self._judge(backup)
-                if not judged.why:
-                    return (_time_of(backup, judged.receipt),)
+    def _last_before(self, backups: Sequence[StoredBackup]) -> tuple[ReportedBackup, ...]:
+        """The last good backup before the report's time: the first gap may begin there."""
+        for backup in good_backups(backups):
+            if backup.taken < self._since and (reported := self._examiner.examine(backup)[0]).good:
+                return (reported,)
         return ()
 
-    def _judge(self, backup: StoredBackup) -> _Judged:
-        if backup.lost:
-            return _Judged("somebody deleted it, and left its receipt")
-        if not backup.proven and not backup.damaged:
-            return _Judged("it has no receipt")
-        signed_by = ""
-        try:
-            receipt = read_receipt(self._store, backup.key)
-            if self._trusted:
-                signed_by = signer_of(self._store, receipt, self._trusted)
-        except ObjectArchivedError:
-            return _Judged("it is recorded as damaged" if backup.damaged else RECEIPT_ARCHIVED)
-        except (ObjectNotFoundError, VerificationError) as error:
-            return _Judged(error.why)
-        doubt = doubt_about(backup, receipt, count_adopted=True)
-        why = doubt.why if doubt else ""
-        if backup.damaged:
-            why = "its bytes are damaged"
-        elif backup.misdated:
-            why = "its name has a later time than the object"
-        return _Judged(why, receipt, signed_by)
+    def _history(self, prefix: str, keys: Iterable[str]) -> _Past:
+        """Read the records of the report's time.
 
-    def _examine(self, backup: StoredBackup) -> tuple[ReportedBackup, tuple[RejectedStatement, ...]]:
-        why, receipt, signed_by = self._judge(backup)
-        findings: list[Finding] = []
-        rejected: list[RejectedStatement] = []
-        if receipt is not None and receipt.verification.level is VerifyLevel.FULL and not why:
-            time = receipt.verification.time
-            findings.append(Finding(kind=AttestationKind.VERIFIED, time=time, signed_by=signed_by))
-        for name in self._statements(backup):
+        Earlier ones hold nothing of it, not even the start of the first gap: a backup stays until the next.
+        """
+        names = {key: parse_history_key(key, prefix) for key in keys}
+        first = self._since.replace(microsecond=0)
+        wanted = {key: name for key, name in names.items() if name and name.moment >= first}
+        past = _Past([], [], [])
+        for each in concurrently(lambda key: self._record(wanted[key]), list(wanted)).values():
+            past.backups.extend(each.backups)
+            past.discards.extend(each.discards)
+            past.rejected.extend(each.rejected)
+        return past
+
+    def _record(self, name: HistoryName) -> _Past:
+        past = _Past([], [], [])
+        try:
+            record = read_record(self._store, name)
+        except UNREADABLE as error:
+            past.rejected.append(RejectedStatement(key=history_key(name), why=error.why))
+            return past
+        for entry in record.backups:
+            self._add_entry(past, entry, name)
+        return past
+
+    def _add_entry(self, past: _Past, entry: Entry, record: HistoryName) -> None:
+        objects = EntryObjects(entry)
+        examiner = Examiner(objects, self._trusted, self._since, self._now, stored=False)
+        for backup in catalogue(objects.list(record.prefix), record.prefix):
+            reported, rejected = examiner.examine(backup)
+            past.rejected.extend(rejected)
+            reported = replace(reported, deleted=record.moment)
+            if not entry.deleted:
+                # It only adds checks to what the store, or another record, says about the backup.
+                if reported.findings:
+                    past.backups.append(replace(reported, good=False, why=_NO_RECORD, sha256=""))
+            elif self._trusted and not reported.signed_by:
+                why = f"{backup.key.rpartition('/')[2]} in it: {reported.why}"
+                past.rejected.append(RejectedStatement(key=history_key(record), why=why))
+            else:
+                past.backups.append(reported)
+            self._add_discards(past, objects, backup)
+
+    def _add_discards(self, past: _Past, objects: Readable, backup: StoredBackup) -> None:
+        """As for `accept` and `unpin`, an unsigned one is shown as a claim. It changes no number."""
+        for name in named_statements(backup.attestations, {AttestationKind.DISCARDED}):
             try:
-                findings.append(self._finding(name, receipt))
-            except _UNREADABLE as error:
-                rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
-        if damage := self._damage(backup):
-            why = why if damage.kind is AttestationKind.VERIFIED else "it is recorded as damaged"
-            known = any(each.kind is damage.kind and not each.passed for each in findings)
-            if damage.time >= self._since and not known:
-                findings.append(damage)
-        reported = ReportedBackup(
-            key=backup.key,
-            taken=_time_of(backup, receipt),
-            size=backup.size,
-            sha256=receipt.sha256 if receipt else "",
-            good=not why,
-            why=why,
-            signed_by=signed_by,
-            findings=tuple(sorted(findings, key=lambda finding: finding.time)),
-            cluster_id=receipt.cluster.id if receipt else "",
-            locked_until=receipt.locked_until if receipt else None,
-            archived=backup.archived or why == RECEIPT_ARCHIVED,
-        )
-        return reported, tuple(rejected)
-
-    def _damage(self, backup: StoredBackup) -> Finding | None:
-        """The failed check behind the newest record of damage. Such a record counts without a signature."""
-        names = named_statements(backup.attestations, (AttestationKind.DAMAGED,))
-        if not backup.damaged or not names:
-            return None
-        try:
-            damaged = read_statement(self._store, names[-1], DamagedBackup).predicate
-        except _UNREADABLE:
-            return None  # the backup is still reported as damaged
-        kind = _CHECK_OF_REASON.get(damaged.reason, AttestationKind.VERIFIED)
-        return Finding(kind=kind, time=damaged.found, passed=False, message=damaged.message)
-
-    def _finding(self, name: AttestationName, receipt: Receipt | None) -> Finding:
-        """Read one statement. Raises VerificationError if it does not count."""
-        if name.moment > self._now:
-            raise VerificationError(f"read {attestation_key(*name)}", "its time is in the future")
-        finding, sha256 = self._read(name)
-        if receipt is not None and sha256 != receipt.sha256:
-            raise VerificationError(f"read {attestation_key(*name)}", "it is about other bytes")
-        return finding
-
-    def _read(self, name: AttestationName) -> tuple[Finding, str]:
-        """The finding of a statement, and the SHA-256 of the backup that it is about."""
-        kind, store, trusted = AttestationKind(name.what), self._store, self._trusted
-        if kind is AttestationKind.DRILLED:
-            drilled = read_statement(store, name, DrilledBackup, trusted)
-            drill, signer = drilled.predicate, _signer_of(drilled)
-            found = Finding(
-                kind=kind,
-                time=drill.time,
-                passed=drill.passed,
-                signed_by=signer,
-                message=drill.message,
-                drill=drill,
+                try:
+                    statement = read_statement(objects, name, DiscardedBackup, self._trusted)
+                except UntrustedBackupError:
+                    statement = read_statement(objects, name, DiscardedBackup)
+            except UNREADABLE as error:
+                past.rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+                continue
+            said = statement.predicate
+            past.discards.append(
+                Release(
+                    kind=AttestationKind.DISCARDED,
+                    backup=backup.key,
+                    time=said.time,
+                    by=said.by,
+                    reason=said.reason,
+                    ended=(f"{said.damage}: {said.message}",),
+                    signed_by=next(iter(statement.signed_by), ""),
+                )
             )
-            return found, drilled.sha256
-        if kind is AttestationKind.OPENED:
-            opened = read_opening(store, name, trusted)
-            passed, unreadable = opened.predicate.succeeded, opened.predicate.records.unreadable
-            found = Finding(
-                kind=kind,
-                time=opened.predicate.time,
-                passed=passed,
-                signed_by=_signer_of(opened),
-                message="" if passed else f"{unreadable} records could not be decrypted",
-            )
-            return found, opened.sha256
-        read = read_statement(store, name, ReadBackup, trusted)
-        return Finding(kind=kind, time=name.moment, signed_by=_signer_of(read)), read.sha256
 
 
-def _signer_of(statement: Statement[Any]) -> str:
-    """The first trusted key that signed it. Empty without trusted keys."""
-    return next(iter(statement.signed_by), "")
+def _with_history(
+    stored: dict[str, ReportedBackup], there: set[str], past: Iterable[ReportedBackup]
+) -> list[ReportedBackup]:
+    """Add the history's checks to the `stored` backups. Returns the backups that are not `there` any more."""
+    deleted: dict[str, ReportedBackup] = {}
+    for each in sorted(past, key=_precedence):
+        if each.key in stored:
+            stored[each.key] = merged(stored[each.key], each)
+        elif each.key in deleted:
+            deleted[each.key] = merged(deleted[each.key], each)
+        elif each.key not in there:
+            deleted[each.key] = each
+    return sorted(deleted.values(), key=lambda each: (each.taken, each.key), reverse=True)
 
 
-def _time_of(backup: StoredBackup, receipt: Receipt | None) -> datetime:
-    """The time of the data, or at least of the slot."""
-    return (receipt.taken if receipt else None) or backup.taken
+def _precedence(backup: ReportedBackup) -> tuple[bool, ...]:
+    """Which of several records describes a backup: one with a receipt; there, damage before success."""
+    damaged = not backup.good and not all(each.passed for each in backup.findings)
+    return not backup.sha256, not damaged, not backup.good

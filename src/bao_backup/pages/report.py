@@ -7,8 +7,9 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
-from bao_backup.cli.commands.catalog.report import LIMITS, cells, finding_in_words, further_tables, summary
+from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.report import REPORTED_KINDS, Report
+from bao_backup.core.catalog.report_text import LIMITS, cells, finding_in_words, further_tables, summary
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.health.objectives import verdict_of
 from bao_backup.core.text import time_in_words
@@ -28,7 +29,7 @@ class _Mark(NamedTuple):
 
 def format_page(report: Report, document: OpenBaoCluster | None) -> str:
     """The report as HTML. The objectives are those of the document."""
-    checks = [(backup, finding) for backup in report.backups for finding in backup.findings]
+    checks = report.checks
     backup_rows = [(*row[:-1], each.sha256, row[-1]) for each in report.backups for row in [cells(each)]]
     check_rows = [
         (
@@ -41,10 +42,10 @@ def format_page(report: Report, document: OpenBaoCluster | None) -> str:
             finding.message,
         )
         for backup, finding in checks
+        if not (backup.deleted and finding.kind is AttestationKind.VERIFIED and finding.passed)
     ]
-    lanes = {
-        "Taken": _marks(report, ((each.taken, each.good) for each in report.backups if not each.unknown))
-    }
+    known = [each for each in (*report.backups, *report.deleted) if not each.unknown]
+    lanes = {"Taken": _marks(report, ((each.taken, each.good) for each in known))}
     for kind in REPORTED_KINDS:
         lanes[kind.capitalize()] = _marks(report, ((f.time, f.passed) for _, f in checks if f.kind is kind))
     point = report.recovery_point
@@ -67,11 +68,13 @@ def format_page(report: Report, document: OpenBaoCluster | None) -> str:
 
 def _marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_Mark]:
     """The marks of one lane. Failures come last, so that nothing is drawn over them."""
-    return [
+    marks = (
         _Mark(time, passed, share(report.since, time, report.until))
         for time, passed in sorted(results, key=lambda each: not each[1])
         if time >= report.since
-    ]
+    )
+    # A year may have 100,000 backups: draw one dot for each place.
+    return list({(mark.place if mark.passed else mark.time): mark for mark in marks}.values())
 
 
 def _is_bad(cell: str) -> bool:
