@@ -120,6 +120,11 @@ CASES: dict[str, PolicyRequest] = {
         ),
         Purpose.PRUNE,
     ),
+    "gcs-verify": asked(cluster({"provider": "gcs", "bucket": "backups"}), Purpose.VERIFY),
+    "azure-verify": asked(
+        cluster({"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}}),
+        Purpose.VERIFY,
+    ),
     "aws-irsa": asked(
         cluster({"bucket": "backups", "workloadIdentity": {"serviceAccountAnnotations": {IRSA: ROLE}}}),
         issuer=ISSUER,

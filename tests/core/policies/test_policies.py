@@ -37,6 +37,7 @@ from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 DROPS = {"retention": {"maxCount": 3}}
 PRUNE = {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}}
 WRITES = ["s3:PutObject", "s3:GetObject"]
+LOCKS = ["s3:GetObjectRetention", "s3:GetObjectLegalHold"]
 PARTS = ["s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"]
 
 
@@ -81,16 +82,16 @@ def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
     [
         (Purpose.BACKUP, {}, [*WRITES, *PARTS]),
         (Purpose.BACKUP, {"retention": {}}, [*WRITES, *PARTS]),
-        (Purpose.BACKUP, DROPS, [*WRITES, "s3:DeleteObject", *PARTS]),
+        (Purpose.BACKUP, DROPS, [*WRITES, "s3:DeleteObject", *PARTS, *LOCKS]),
         (
             Purpose.BACKUP,
             {"retention": {"preUpgrade": {"maxAge": "1h"}}},
-            [*WRITES, "s3:DeleteObject", *PARTS],
+            [*WRITES, "s3:DeleteObject", *PARTS, *LOCKS],
         ),
         (Purpose.RESTORE, DROPS, [*WRITES, *PARTS]),
         (Purpose.VERIFY, DROPS, ["s3:GetObject"]),
         (Purpose.BACKUP, {**DROPS, "prune": PRUNE}, [*WRITES, *PARTS]),
-        (Purpose.PRUNE, {**DROPS, "prune": PRUNE}, ["s3:GetObject", "s3:DeleteObject"]),
+        (Purpose.PRUNE, {**DROPS, "prune": PRUNE}, ["s3:GetObject", "s3:DeleteObject", *LOCKS]),
     ],
 )
 def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], expected: list[str]) -> None:
@@ -101,12 +102,15 @@ def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], exp
     assert backups["Resource"] == "arn:aws:s3:::b/openbao/prod/*"
 
 
-def test_who_verifies_writes_receipts_alone() -> None:
-    """Never a body."""
+def test_who_verifies_writes_receipts_and_results_alone() -> None:
+    """Never a body, a pin or a mark. It deletes only records of damage."""
     found = statements(s3_policy.aws_policy(asked(AWS, Purpose.VERIFY)))
-    assert list(found) == ["Backups", "Receipts", "List"]
-    assert found["Receipts"]["Resource"] == "arn:aws:s3:::backups/openbao/prod/*.snap*.json"
-    assert found["Receipts"]["Action"] == ["s3:PutObject", "s3:DeleteObject"]
+    assert list(found) == ["Backups", "Receipts", "Holds", "List"]
+    snap = "arn:aws:s3:::backups/openbao/prod/*.snap"
+    results = [f"{snap}.{kind}-*.json" for kind in ("verified", "damaged", "opened", "drilled")]
+    assert found["Receipts"]["Resource"] == [f"{snap}.json", *results]
+    assert found["Receipts"]["Action"] == ["s3:PutObject"]
+    assert (found["Holds"]["Action"], found["Holds"]["Resource"]) == (["s3:DeleteObject"], results[1])
 
 
 def test_who_prunes_writes_no_backup() -> None:
@@ -193,23 +197,24 @@ def test_a_lock_on_google_cloud_needs_a_permission() -> None:
     for purpose in Purpose:
         request = asked(document, purpose)
         allowed = gcs.permissions(request)
-        if purpose is Purpose.PRUNE:
+        if purpose in {Purpose.PRUNE, Purpose.VERIFY}:
             assert "storage.objects.setRetention" not in allowed
-            allowed = gcs.written_permissions(request)
+            allowed = gcs.grants(request)[1].permissions
         assert allowed[-1] == "storage.objects.setRetention"
 
 
 def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
     """A role of its own allows to create receipts and the probe for the store's clock, by their names."""
     request = asked(cluster({"provider": "gcs", "bucket": "b"}, **DROPS), Purpose.PRUNE)
-    assert gcs.written_permissions(request) == ["storage.objects.create"]
+    _, written = gcs.grants(request)
+    assert written.permissions == ["storage.objects.create"]
     folder = 'resource.name.startsWith("projects/_/buckets/b/objects/openbao/prod/'
-    assert gcs.written_condition(request) == (
+    assert written.expression == (
         f'({folder}") && resource.name.endsWith(".snap.json")) || ({folder}.bao-backup-check-"))'
     )
     files = to_value(gcs.gcs_bundle(request))["files"]
-    assert files["store-write-condition.json"]["expression"] == gcs.written_condition(request)
-    assert not gcs.written_permissions(asked(cluster({"provider": "gcs", "bucket": "b"})))
+    assert files["store-write-condition.json"]["expression"] == written.expression
+    assert len(gcs.grants(asked(cluster({"provider": "gcs", "bucket": "b"})))) == 1
 
 
 def test_who_prunes_on_azure_writes_no_backup() -> None:
@@ -297,7 +302,7 @@ def test_the_run_of_another_account_is_named() -> None:
     [
         (Purpose.BACKUP, ["create", "get", "delete"]),
         (Purpose.RESTORE, ["create", "get"]),
-        (Purpose.VERIFY, ["create", "get", "delete"]),
+        (Purpose.VERIFY, ["get"]),
         (Purpose.PRUNE, ["get", "delete"]),
     ],
 )
@@ -452,11 +457,15 @@ def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpo
             assert not pattern.fullmatch(f"b/more/{found.prefix}/x.snap.json")
             for probe in probes:
                 pattern = literal(probe.removeprefix("arn:aws:s3:::"))
-                assert pattern.fullmatch(f"b/{found.prefix}/.bao-backup-check-0a1b2c3d")
+                if purpose is Purpose.PRUNE:
+                    assert pattern.fullmatch(f"b/{found.prefix}/.bao-backup-check-0a1b2c3d")
+                assert not pattern.fullmatch(f"b/{found.prefix}/x.snap.pinned-2027.json")
                 assert not pattern.fullmatch(f"b/{found.prefix}/2026-11-22T02-00-00Z-0a1b2c3d.snap")
         elif each["Sid"] == "Holds":
             backup = f"{found.prefix}/2026-11-22T02-00-00Z-0a1b2c3d.snap"
-            for kind, resource in zip(("pinned", "shrunk"), each["Resource"], strict=True):
+            copies = purpose is Purpose.COPY
+            marks = zip(("pinned", "shrunk"), each["Resource"], strict=False)
+            for kind, resource in marks if copies else [("damaged", each["Resource"])]:
                 pattern, mark = literal(resource.removeprefix("arn:aws:s3:::")), f".{kind}-2027.json"
                 assert pattern.fullmatch(f"b/{backup}{mark}")
                 others = (backup, f"{backup}.json", f"{backup}.un{mark[1:]}", f"more/{backup}{mark}")

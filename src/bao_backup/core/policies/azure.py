@@ -54,14 +54,18 @@ def role(request: PolicyRequest) -> dict[str, Any]:
 
 
 def written_condition(request: PolicyRequest) -> str:
-    """The condition for a prune: it writes only receipts, and a small object that shows the clock."""
+    """The condition that limits writing and deleting to certain names. Empty if neither is limited."""
     # These characters mean something in patterns or texts. ? stands for any one character.
     prefix = re.sub(r"[*?\\']", "?", request.prefix)
-    names = " OR ".join(
-        f"@Resource[{_BLOBS}:path] StringLike '{prefix}/{each}'" for each in request.operations.names
-    )
-    others = " AND ".join(f"!(ActionMatches{{'{_BLOBS}/{each}'}})" for each in ("write", "add/action"))
-    return f"(({others}) OR ({names}))"
+
+    def only(patterns: tuple[str, ...], *actions: str) -> str:
+        names = " OR ".join(f"@Resource[{_BLOBS}:path] StringLike '{prefix}/{each}'" for each in patterns)
+        others = " AND ".join(f"!(ActionMatches{{'{_BLOBS}/{each}'}})" for each in actions)
+        return f"(({others}) OR ({names}))" if patterns else ""
+
+    operations = request.operations
+    limits = (only(operations.names, "write", "add/action"), only(operations.marks, "delete"))
+    return " AND ".join(filter(None, limits))
 
 
 def _role_step(request: PolicyRequest) -> PolicyStep:
@@ -79,9 +83,8 @@ def _assignment(request: PolicyRequest) -> PolicyStep:
         f"{_SUBSCRIPTION}/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/"
         f"{account}/blobServices/default/containers/{request.target.bucket}"
     )
-    files: tuple[File, ...] = ()
-    if request.purpose is Purpose.PRUNE:
-        files = (File(name=CONDITION, content=written_condition(request)),)
+    condition = written_condition(request)
+    files = (File(name=CONDITION, content=condition),) if condition else ()
     assign = command(
         *("az", "role", "assignment", "create", "--role", request.label, "--scope", scope),
         *("--assignee-object-id", "<PRINCIPAL>", "--assignee-principal-type", "ServicePrincipal"),
@@ -126,7 +129,12 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "delete, and to a small object that shows the store's clock."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append("Write and delete are for receipts. Remove them to only list, show and download.")
+        found.append(
+            "The condition limits writing to receipts and the results of checks, and deleting to records of "
+            "damage. Remove both permissions to only list, show and download."
+        )
+    if request.purpose is Purpose.COPY:
+        found.append("The condition limits deleting to pins and marks: a copy repeats unpin and accept.")
     return tuple(found)
 
 

@@ -8,7 +8,7 @@ documentation, "Authenticate to Google Cloud APIs from GKE workloads".
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -21,7 +21,6 @@ from bao_backup.core.policies.stores import StorePolicies
 GKE_ACCOUNT = "iam.gke.io/gcp-service-account"
 LIST_ROLE = "baoBackupList"
 CONDITION = "store-condition.json"
-WRITE_CONDITION = "store-write-condition.json"
 _PERMISSIONS: Permissions = {
     "storage.objects.create": {Operation.UPLOAD, Operation.WRITE},
     "storage.objects.get": {Operation.READ},
@@ -30,34 +29,54 @@ _PERMISSIONS: Permissions = {
 }
 
 
+class Grant(NamedTuple):
+    """A role for objects, and the condition of its binding."""
+
+    #: Distinguishes it from the other roles of the request. Empty for the first.
+    word: str
+    permissions: list[str]
+    expression: str
+
+
 def gcs_bundle(request: PolicyRequest) -> PolicyBundle:
-    """Two roles: one for objects below the prefix, one for listing. A prune has another one for writing."""
+    """A role for objects below the prefix, further ones for certain names, and one for listing."""
     about = f"gs://{request.target.bucket}/{request.prefix}/ of {request.where}"
     steps = (_roles(request), _bindings(request), *_identity(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
 def permissions(request: PolicyRequest) -> list[str]:
-    """The permissions for single objects."""
-    operations = request.operations
-    return needed(_PERMISSIONS, operations.objects if request.purpose is Purpose.PRUNE else operations.all)
+    """The permissions for all objects below the prefix."""
+    return needed(_PERMISSIONS, request.operations.objects)
 
 
-def written_permissions(request: PolicyRequest) -> list[str]:
-    """The permissions of a prune for receipts and for the probe of the clock. Empty for other purposes."""
-    return needed(_PERMISSIONS, request.operations.named) if request.purpose is Purpose.PRUNE else []
+def grants(request: PolicyRequest) -> list[Grant]:
+    """The role for all objects, then those that write and delete certain names."""
+    operations, all_objects = request.operations, permissions(request)
+    found = [Grant("", all_objects, _condition(request, "*"))]
+    for word, allowed, patterns in (
+        ("write", operations.named, operations.names),
+        ("delete", {Operation.DELETE}, operations.marks),
+    ):
+        more = [each for each in needed(_PERMISSIONS, allowed) if each not in all_objects]
+        if more and patterns:
+            found.append(
+                Grant(word, more, " || ".join(f"({_condition(request, each)})" for each in patterns))
+            )
+    return found
 
 
-def written_condition(request: PolicyRequest) -> str:
-    """The condition for the names that a prune writes."""
-    objects = _objects(request)
-    names = []
-    for pattern in request.operations.names:
-        start, _, end = pattern.partition("*")
-        parts = [f"resource.name.startsWith({_quoted(objects + start)})"]
-        parts += [f"resource.name.endsWith({_quoted(end)})"] if end else []
-        names.append(" && ".join(parts))
-    return " || ".join(f"({each})" for each in names)
+def _condition(request: PolicyRequest, pattern: str) -> str:
+    """The condition for the names of a pattern. A second * in it stands for a time."""
+    start, _, end = pattern.partition("*")
+    parts = [f"resource.name.startsWith({_quoted(_objects(request) + start)})"]
+    if "*" in end:
+        parts.append(
+            f"resource.name.extract({_quoted(end.replace('*', '{time}'))}).startsWith({_quoted('2')})"
+        )
+    elif end:
+        parts.append(f"resource.name.endsWith({_quoted(end)})")
+    return " && ".join(parts)
 
 
 def _roles(request: PolicyRequest) -> PolicyStep:
@@ -68,23 +87,25 @@ def _roles(request: PolicyRequest) -> PolicyStep:
         )
 
     what = f"bao-backup, {request.purpose}"
-    written = written_permissions(request)
     return PolicyStep(
-        why=f"{'Three' if written else 'Two'} roles with only these permissions.",
+        why="Roles with only these permissions.",
         commands=(
-            create(_role(request), what, permissions(request)),
-            *([create(_role(request, "_write"), f"{what}, write", written)] if written else []),
+            *(
+                create(_role(request, word and f"_{word}"), f"{what}, {word}" if word else what, allowed)
+                for word, allowed, _ in grants(request)
+            ),
             create(LIST_ROLE, "bao-backup, list", ["storage.objects.list"]),
         ),
     )
 
 
 def _bindings(request: PolicyRequest) -> PolicyStep:
-    expression = f"resource.name.startsWith({_quoted(_objects(request))})"
-    conditions = [(CONDITION, _role(request), request.label, expression)]
-    if request.purpose is Purpose.PRUNE:
-        title = f"{request.label}-write"
-        conditions.append((WRITE_CONDITION, _role(request, "_write"), title, written_condition(request)))
+    conditions = [
+        (f"store-{word}-condition.json", _role(request, f"_{word}"), f"{request.label}-{word}", expression)
+        if word
+        else (CONDITION, _role(request), request.label, expression)
+        for word, _, expression in grants(request)
+    ]
 
     def bind(role: str, bound: str) -> str:
         return command(
@@ -95,10 +116,7 @@ def _bindings(request: PolicyRequest) -> PolicyStep:
 
     why = "The first role is for objects below the prefix, the second for listing the bucket."
     if len(conditions) > 1:
-        why = (
-            "The first role is for objects below the prefix, the second writes only some of them, and the "
-            "third is for listing the bucket."
-        )
+        why = "The first role is for objects below the prefix, the last for listing, the rest for some names."
     return PolicyStep(
         why=why,
         files=tuple(
@@ -157,7 +175,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "the same run."
         )
     if request.purpose is Purpose.COPY:
-        found.append("storage.objects.delete is to replace a damaged copy. Nothing else is deleted.")
+        found.append("storage.objects.delete is to replace a damaged copy, and to repeat unpin and accept.")
     if request.purpose is Purpose.RESTORE:
         found.append("storage.objects.create is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:
@@ -166,7 +184,10 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "compare the clocks."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append("Create and delete are for receipts. Remove them to only list, show and download.")
+        found.append(
+            "Create is for receipts and the results of checks, and delete for records of damage. Leave these "
+            "roles out to only list, show and download."
+        )
     return tuple(found)
 
 

@@ -17,6 +17,8 @@ from bao_backup.core.values import Value
 #: The default audience of a pod's token for OpenBao.
 DEFAULT_AUDIENCE = "openbao-internal"
 _LONGEST_LABEL = 100
+#: The names of receipts, and of the history's objects.
+_RECEIPTS = "*.snap.json"
 
 
 class Purpose(StrEnum):
@@ -30,7 +32,7 @@ class Purpose(StrEnum):
     PRUNE = "prune"
     #: Runs that copy backups: their rights in the second target.
     COPY = "copy"
-    #: Read-only commands: list, show, verify, download.
+    #: Commands that read backups, and record what they found: list, show, download, verify, prove, drill.
     VERIFY = "verify"
 
 
@@ -63,18 +65,22 @@ class Operations(NamedTuple):
     #: Also on those with these names below the prefix.
     named: AbstractSet[Operation] = frozenset()
     names: tuple[str, ...] = ()
-    #: Names that may be deleted, where a provider can limit that right to them. Runs only warn without it.
+    #: Names that may be deleted, too.
     marks: tuple[str, ...] = ()
 
     @property
     def all(self) -> AbstractSet[Operation]:
-        """For providers whose rights do not depend on names."""
-        return self.objects | self.named
+        """The operations on any of the objects."""
+        return self.objects | self.named | ({Operation.DELETE} if self.marks else set())
 
 
 def needed(permissions: Permissions, operations: AbstractSet[Operation]) -> list[str]:
     """The permissions that these operations need."""
     return [permission for permission, by in permissions.items() if by & operations]
+
+
+def _statements(*kinds: str) -> tuple[str, ...]:
+    return tuple(f"*.snap.{kind}-*.json" for kind in kinds)
 
 
 class Accounts(NamedTuple):
@@ -144,19 +150,21 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         options |= {Operation.LOCK} if self.target.object_lock else set()
         write = {Operation.WRITE, *options}
         locked = self.target.object_lock or (self.target.s3 and self.target.s3.object_lock)
-        read = {Operation.READ, Operation.READ_LOCK} if locked else {Operation.READ}
+        # Who deletes must see locks, also those that the bucket sets without the document's word.
+        read = {Operation.READ, Operation.READ_LOCK} if locked or self.drops else {Operation.READ}
         if self.purpose is Purpose.VERIFY:
-            # Receipts and attestations.
-            return Operations({Operation.READ}, {Operation.DELETE, *write}, ("*.snap*.json",))
+            # No pin and no mark of a shrunk backup is among these names, nor the end of one.
+            results = _statements("verified", "damaged", "opened", "drilled")
+            return Operations({Operation.READ}, write, (_RECEIPTS, *results), _statements("damaged"))
         if self.purpose is Purpose.PRUNE:
             # A small object shows the store's clock. A backup that stays after all gets its receipt back.
-            names = ("*.snap.json", ".bao-backup-check-*")
+            names = (_RECEIPTS, ".bao-backup-check-*")
             return Operations({*read, Operation.DELETE}, write, names)
         # A restore reads the backup, and writes a safety backup like any run. A copy replaces a damaged one.
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
         drops = {Operation.DELETE} if self.drops else set()
         # A copy repeats `accept` and `unpin`.
-        marks = ("*.snap.pinned-*.json", "*.snap.shrunk-*.json") if self.purpose is Purpose.COPY else ()
+        marks = _statements("pinned", "shrunk") if self.purpose is Purpose.COPY else ()
         return Operations({Operation.UPLOAD, *read, *replaces, *drops, *write}, marks=marks)
 
     @property

@@ -134,8 +134,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         )
     if request.purpose is Purpose.VERIFY:
         found.append(
-            "The permissions to write and delete are for small objects beside the backups: verify writes "
-            "missing receipts and its results. Remove the statement Receipts to only list, show and download."
+            "Receipts is for missing receipts and the results of checks. Holds deletes the record of damage "
+            "that a check ruled out. Remove both statements to only list, show and download."
         )
     if request.purpose is Purpose.PRUNE:
         found.append(

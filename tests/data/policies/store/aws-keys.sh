@@ -16,7 +16,9 @@ cat > store-policy.json <<'END'
         "s3:DeleteObject",
         "s3:AbortMultipartUpload",
         "s3:ListMultipartUploadParts",
-        "s3:PutObjectTagging"
+        "s3:PutObjectTagging",
+        "s3:GetObjectRetention",
+        "s3:GetObjectLegalHold"
       ],
       "Resource": "arn:aws:s3:::backups/it's all/openbao/prod/*"
     },

@@ -1,6 +1,6 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for verify
-# - The permissions to write and delete are for small objects beside the backups: verify writes
-#   missing receipts and its results. Remove the statement Receipts to only list, show and download.
+# - Receipts is for missing receipts and the results of checks. Holds deletes the record of damage
+#   that a check ruled out. Remove both statements to only list, show and download.
 # - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
 #   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
 # fill in <USER>: the user whose keys the runs have
@@ -22,10 +22,23 @@ cat > store-policy.json <<'END'
       "Sid": "Receipts",
       "Effect": "Allow",
       "Action": [
-        "s3:PutObject",
+        "s3:PutObject"
+      ],
+      "Resource": [
+        "arn:aws:s3:::backups/openbao/prod/*.snap.json",
+        "arn:aws:s3:::backups/openbao/prod/*.snap.verified-*.json",
+        "arn:aws:s3:::backups/openbao/prod/*.snap.damaged-*.json",
+        "arn:aws:s3:::backups/openbao/prod/*.snap.opened-*.json",
+        "arn:aws:s3:::backups/openbao/prod/*.snap.drilled-*.json"
+      ]
+    },
+    {
+      "Sid": "Holds",
+      "Effect": "Allow",
+      "Action": [
         "s3:DeleteObject"
       ],
-      "Resource": "arn:aws:s3:::backups/openbao/prod/*.snap*.json"
+      "Resource": "arn:aws:s3:::backups/openbao/prod/*.snap.damaged-*.json"
     },
     {
       "Sid": "List",

@@ -2,11 +2,11 @@
 # - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
 #   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
 #   bucket.
-# - storage.objects.delete is to replace a damaged copy. Nothing else is deleted.
+# - storage.objects.delete is to replace a damaged copy, and to repeat unpin and accept.
 # fill in <PROJECT>: the id of the Google Cloud project
 # fill in <SERVICE-ACCOUNT>: the e-mail address of the runs' Google service account
 
-# 1. Two roles with only these permissions.
+# 1. Roles with only these permissions.
 gcloud iam roles create bao_copy_openbao_prod --project '<PROJECT>' --title 'bao-backup, copy' \
   --permissions storage.objects.create,storage.objects.get,storage.objects.delete
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \

@@ -7,7 +7,7 @@
 # fill in <PROJECT>: the id of the Google Cloud project
 # fill in <SERVICE-ACCOUNT>: the e-mail address of the runs' Google service account
 
-# 1. Three roles with only these permissions.
+# 1. Roles with only these permissions.
 gcloud iam roles create bao_prune_openbao_prod --project '<PROJECT>' --title 'bao-backup, prune' \
   --permissions storage.objects.get,storage.objects.delete
 gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --title \
@@ -15,8 +15,7 @@ gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --tit
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
   --permissions storage.objects.list
 
-# 2. The first role is for objects below the prefix, the second writes only some of them, and the
-#    third is for listing the bucket.
+# 2. The first role is for objects below the prefix, the last for listing, the rest for some names.
 cat > store-condition.json <<'END'
 {
   "title": "bao-prune-openbao-prod",

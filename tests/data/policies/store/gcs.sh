@@ -5,7 +5,7 @@
 # - storage.objects.delete is for the retention, and to replace the object of an earlier start of
 #   the same run.
 
-# 1. Two roles with only these permissions.
+# 1. Roles with only these permissions.
 gcloud iam roles create bao_backup_openbao_prod --project acme --title 'bao-backup, backup' \
   --permissions storage.objects.create,storage.objects.get,storage.objects.delete
 gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \

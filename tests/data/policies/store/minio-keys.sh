@@ -18,7 +18,9 @@ cat > store-policy.json <<'END'
         "s3:GetObject",
         "s3:DeleteObject",
         "s3:AbortMultipartUpload",
-        "s3:ListMultipartUploadParts"
+        "s3:ListMultipartUploadParts",
+        "s3:GetObjectRetention",
+        "s3:GetObjectLegalHold"
       ],
       "Resource": "arn:aws:s3:::backups/bao/openbao/prod/*"
     },

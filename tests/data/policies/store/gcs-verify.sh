@@ -1,0 +1,58 @@
+# store: gs://backups/openbao/prod/ of openbao/prod, for verify
+# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
+#   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
+#   bucket.
+# - Create is for receipts and the results of checks, and delete for records of damage. Leave these
+#   roles out to only list, show and download.
+# fill in <PROJECT>: the id of the Google Cloud project
+# fill in <SERVICE-ACCOUNT>: the e-mail address of the runs' Google service account
+
+# 1. Roles with only these permissions.
+gcloud iam roles create bao_verify_openbao_prod --project '<PROJECT>' --title 'bao-backup, verify' \
+  --permissions storage.objects.get
+gcloud iam roles create bao_verify_write_openbao_prod --project '<PROJECT>' --title \
+  'bao-backup, verify, write' --permissions storage.objects.create
+gcloud iam roles create bao_verify_delete_openbao_prod --project '<PROJECT>' --title \
+  'bao-backup, verify, delete' --permissions storage.objects.delete
+gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+  --permissions storage.objects.list
+
+# 2. The first role is for objects below the prefix, the last for listing, the rest for some names.
+cat > store-condition.json <<'END'
+{
+  "title": "bao-verify-openbao-prod",
+  "expression": "resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\")"
+}
+END
+cat > store-write-condition.json <<'END'
+{
+  "title": "bao-verify-openbao-prod-write",
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.verified-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.damaged-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.opened-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.drilled-{time}.json\").startsWith(\"2\"))"
+}
+END
+cat > store-delete-condition.json <<'END'
+{
+  "title": "bao-verify-openbao-prod-delete",
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.damaged-{time}.json\").startsWith(\"2\"))"
+}
+END
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_verify_openbao_prod' \
+  --condition-from-file=store-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role \
+  'projects/<PROJECT>/roles/bao_verify_write_openbao_prod' \
+  --condition-from-file=store-write-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role \
+  'projects/<PROJECT>/roles/bao_verify_delete_openbao_prod' \
+  --condition-from-file=store-delete-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
+  --condition=None
+
+# 3. On GKE, pods of this ServiceAccount can use the service account.
+#    target.workloadIdentity.serviceAccountAnnotations names it as iam.gke.io/gcp-service-account.
+gcloud iam service-accounts add-iam-policy-binding '<SERVICE-ACCOUNT>' --role \
+  roles/iam.workloadIdentityUser --member \
+  'serviceAccount:<PROJECT>.svc.id.goog[openbao/prod-backup-serviceaccount]'
