@@ -241,6 +241,16 @@ def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
     assert (line["state"], f"the pin of {key}" in line["words"]) == ("Warning", True)
 
 
+def test_pin_claims_no_rule_that_it_has_not_seen(world, bucket, command):
+    """It says that the rules are unknown, and why."""
+    (key,) = old_backups(world, 1)
+    assert command("pin", key).err == ""
+    bucket.rules = None
+    said = command("pin", key).err
+    assert "rules are unknown: these credentials may not read them" in said
+    assert "would delete" not in said
+
+
 def test_a_rule_with_the_tag_spares_pinned_backups(world, bucket, command):
     """The backup, its receipt and the pin leave the rule. After `unpin` they are subject to it again."""
     configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRES}}, retention={"maxAge": "300d"})

@@ -31,7 +31,8 @@ class TieredS3(HttpServer):
         self.instant = False
         #: The XML of the tags by key, and that of the rules.
         self.tags: dict[str, str] = {}
-        self.rules = ""
+        #: None: nobody may read them.
+        self.rules: str | None = ""
         super().__init__(self._serve)
 
     def archive(self, *keys: str, storage_class: str = "DEEP_ARCHIVE") -> None:
@@ -79,6 +80,8 @@ class TieredS3(HttpServer):
 
     def _of_bucket(self, request: HttpRequest) -> HttpResponse:
         if "lifecycle" in request.query:
+            if self.rules is None:
+                return _error(403, "AccessDenied")
             return (
                 HttpResponse(200, self.rules) if self.rules else _error(404, "NoSuchLifecycleConfiguration")
             )

@@ -18,18 +18,25 @@ from bao_backup.ports import Store
 
 #: The statements without which a backup would not count, would look better than it is, or would lose its pin.
 _STAYING = {AttestationKind.TAKEN, AttestationKind.DAMAGED, AttestationKind.SHRUNK, PINNED}
+_UNREAD = {
+    UnknownFact.NOT_PERMITTED: "these credentials may not read them",
+    UnknownFact.NOT_OFFERED: "it does not tell them",
+}
 
 
 def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: datetime) -> str:
     """Exempt a backup that was just pinned. Returns a warning if a rule may still delete it."""
     if not target.provider.facts.remote:
         return ""
+    unread = ""
     try:
         known = store.describe().lifecycle
-    except StorageError:
-        known = UnknownFact.NOT_OFFERED
-    rules = [] if isinstance(known, UnknownFact) else [each for each in known if expires(each, backup, until)]
-    if not (rules or isinstance(known, UnknownFact) or EXPIRY_TAG in target.tags):
+    except StorageError as error:
+        known, unread = (), error.why
+    if isinstance(known, UnknownFact):
+        known, unread = (), _UNREAD[known]
+    rules = [each for each in known if expires(each, backup, until)]
+    if not (rules or unread or EXPIRY_TAG in target.tags):
         return ""
     exempt, failure = False, ""
     try:
@@ -38,9 +45,12 @@ def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: dat
         failure = f" (it was not exempted: {error.why})"
     if rule := next((each for each in rules if failure or not spares(each, until)), None):
         return f"{rule.words}, despite the pin{failure}; {SPARE_PINS}"
-    if failure or (isinstance(known, UnknownFact) and not exempt):
-        return f"a lifecycle rule of the store would delete the backup despite the pin{failure}; {SPARE_PINS}"
-    return ""
+    if unread and not exempt:
+        return (
+            f"the store's lifecycle rules are unknown: {unread}. If one expires backups, the pin does not "
+            f"stop it{failure}; in that case: {SPARE_PINS}"
+        )
+    return f"no lifecycle rule deletes the backup now, but one that is added may{failure}" if failure else ""
 
 
 def end_exemption(store: Store, target: Target, backup: StoredBackup) -> str:
