@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
@@ -19,6 +20,9 @@ from bao_backup.flows.catalog.find import find_backup, find_readable
 from bao_backup.flows.catalog.source import Recorder
 from bao_backup.ports import Store
 from bao_backup.terminal.progress import LogReporter
+
+if TYPE_CHECKING:  # runs that the environment configures do not read documents
+    from bao_backup.core.documents.backup import BackupSpec
 
 
 @dataclass(frozen=True)
@@ -68,6 +72,8 @@ class SelectedBackups:
     settings: RunSettings | None = None
     #: The backups, if they were listed already to find the cluster.
     listed: tuple[StoredBackup, ...] | None = None
+    #: The document's `spec.backup`. None without a document.
+    spec: BackupSpec | None = None
 
     @property
     def store(self) -> Store:

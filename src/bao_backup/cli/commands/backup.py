@@ -17,6 +17,7 @@ from bao_backup.cli.selection.cluster import (
     check_together,
     load_settings,
     selection_options,
+    with_trusted_keys,
 )
 from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options, server_options
@@ -102,7 +103,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
         settings = load_settings(source.config, source.cluster, source.secrets)
         if source.config is not None:  # runs of a manager have no --config: the manager checks for restores
             _refuse_during_restore(settings, state, by_default=by_default)
-        return settings
+        return with_trusted_keys(settings, source)
 
     by_person = source.config is not None or source.target is not None
     retry = retry_policy(RetryPolicy, wait) if wait is not None or by_person else None

@@ -10,6 +10,7 @@ from bao_backup.cli.selection.cluster import (
     load_settings,
     open_document,
     secrets_beside,
+    with_trusted_keys,
 )
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options
 from bao_backup.cli.selection.target import GIVE, open_target
@@ -43,7 +44,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         settings.name,
         location,
         settings.bao,
-        run=settings,
+        run=with_trusted_keys(settings, source),
         leader_wait=leader_wait,
     )
     return prepared._replace(order=replace(prepared.order, schedule=schedule, suspended=suspended))

@@ -26,6 +26,7 @@ from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
     from bao_backup.adapters.documents import Document
+    from bao_backup.core.documents.backup import BackupSpec
     from bao_backup.core.documents.cluster import OpenBaoCluster
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -181,18 +182,11 @@ def check_together(source: ClusterSelection) -> None:
 
 
 def load_settings(
-    config: Path | None,
-    cluster: str | None,
-    secrets: Path | None,
-    hint: str = _GIVE_CONFIG,
-    task: Task | None = None,
+    config: Path | None, cluster: str | None, secrets: Path | None, hint: str = _GIVE_CONFIG
 ) -> RunSettings:
-    """Load the settings of the selected cluster, for a task if there is one.
-
-    `hint` tells people how to select a cluster.
-    """
+    """Load the settings of the selected cluster. `hint` tells people how to select a cluster."""
     if config is not None:
-        return _from_documents(config, cluster, secrets, task)
+        return load_document(config, cluster, secrets)[0]
     if cluster is not None:
         raise ConfigurationError(f"find the cluster {cluster}", "--cluster needs --config", hint=hint)
     if not any(os.environ.get(name) for name in _SIGNS_OF_A_JOB):
@@ -202,6 +196,15 @@ def load_settings(
             hint=hint,
         )
     return from_environment(os.environ)
+
+
+def with_trusted_keys(settings: RunSettings, source: ClusterSelection) -> RunSettings:
+    """The settings with the keys of --trusted-key in place of their own, if it is given."""
+    if not source.trusted_keys:
+        return settings
+    from bao_backup.wiring import read_trusted_keys
+
+    return replace(settings, trusted_keys=read_trusted_keys(source.trusted_keys))
 
 
 def load_settings_of_all(config: Path, secrets: Path | None) -> list[RunSettings]:
@@ -215,15 +218,16 @@ def load_settings_of_all(config: Path, secrets: Path | None) -> list[RunSettings
     return settings
 
 
-def _from_documents(
-    config: Path, cluster: str | None, secrets: Path | None, task: Task | None
-) -> RunSettings:
+def load_document(
+    config: Path, cluster: str | None, secrets: Path | None, task: Task | None = None
+) -> tuple[RunSettings, BackupSpec | None]:
+    """Load the settings of the selected cluster, for a task if there is one, and its `spec.backup`."""
     from bao_backup.core.resolve.local import settings_from_document
     from bao_backup.core.run.tasks import document_for
 
     with open_document(config, cluster) as document:
         settings = settings_from_document(document_for(task, document), secrets_beside(config, secrets))
-    return replace(settings, trigger=Trigger.MANUAL)  # only manual runs have --config
+    return replace(settings, trigger=Trigger.MANUAL), document.spec.backup  # only manual runs have --config
 
 
 def open_document(config: Path, cluster: str | None) -> AbstractContextManager[OpenBaoCluster]:

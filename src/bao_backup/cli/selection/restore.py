@@ -19,6 +19,7 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.resolve.overrides import server_with
 from bao_backup.core.restore.settings import DEFAULT_DEADLINE, BackupChoice, BackupLocation, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.duration import parse_duration
@@ -182,24 +183,13 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
 
 def _changed(document: OpenBaoCluster, choice: RestoreChoice) -> OpenBaoCluster:
     """Replace the document's servers and login by those of the options."""
-    spec, connection = document.spec, document.spec.connection
-    if choice.to:
-        # What the document allows is about its own servers.
-        connection = replace(
-            connection or ConnectionSpec(),
-            addresses=choice.to,
-            service=None,
-            allow_insecure=choice.allow_insecure,
-        )
-    if connection is not None and choice.ca_file is not None:
-        connection = replace(connection, ca_file=str(choice.ca_file.absolute()), ca_secret_ref=None)
-    if connection is not None and choice.server_name:
-        connection = replace(connection, server_name=choice.server_name)
-    backup = spec.backup
-    if backup is not None and choice.token_file is not None:
-        auth = Auth(method=AuthMethod.TOKEN, file=str(choice.token_file.absolute()))
-        backup = replace(backup, auth=auth)
-    return replace(document, spec=replace(spec, connection=connection, backup=backup))
+    given = ConnectionSpec(
+        addresses=choice.to,
+        ca_file=str(choice.ca_file.absolute()) if choice.ca_file is not None else "",
+        server_name=choice.server_name,
+        allow_insecure=choice.allow_insecure,
+    )
+    return server_with(document, given, choice.token_file and choice.token_file.absolute())
 
 
 def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:

@@ -14,6 +14,7 @@ from bao_backup.adapters.system import read_secret_folder
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
+    load_document,
     load_settings,
     load_settings_of_all,
 )
@@ -68,7 +69,10 @@ def select_backups(
     tiers = tiers or key in {OLDEST, RANDOM}
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     if source.target is None:
-        settings = load_settings(source.config, source.cluster, source.secrets, GIVE, task)
+        if source.config is None:
+            settings, spec = load_settings(None, source.cluster, source.secrets, GIVE), None
+        else:
+            settings, spec = load_document(source.config, source.cluster, source.secrets, task)
         trusted = trusted or trusted_keys_of(settings.trusted_keys)
         return SelectedBackups(
             replace(_opened(settings), tiers=tiers),
@@ -78,6 +82,7 @@ def select_backups(
             trusted,
             signing_file_of(settings),
             settings,
+            spec=spec,
         )
     target = replace(open_target(source), tiers=tiers)
     try:

@@ -64,6 +64,8 @@ class Plan(Value, frozen=True, kw_only=True):
     decisions: tuple[RetentionDecision, ...]
     #: The time of the plan. None if it does not matter.
     made: datetime | None = None
+    #: The time zone of its hours, days, weeks, months and years.
+    time_zone: str = "UTC"
 
     @property
     def kept(self) -> tuple[RetentionDecision, ...]:
@@ -112,7 +114,7 @@ def plan_retention(
     if shrunk is not None:
         decisions = [_unless_before(shrunk, each) for each in decisions]
     decisions.sort(key=lambda decision: age_order(decision.backup), reverse=True)
-    return Plan(decisions=tuple(decisions), made=now)
+    return Plan(decisions=tuple(decisions), made=now, time_zone=policy.time_zone)
 
 
 def depends_on_time(plan: Plan, policy: RetentionPolicy) -> bool:

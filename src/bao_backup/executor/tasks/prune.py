@@ -25,22 +25,21 @@ class PruneOrder:
     """Which backups to prune, and by which rules."""
 
     selected: SelectedBackups
-    #: None: the policy of the cluster's document.
-    rules: RetentionPolicy | None = None
+    #: None: there is none, which is an error.
+    rules: RetentionPolicy | None
     #: Whose backups to prune, if clusters share the folder. Empty: the newest backup's cluster.
     cluster_id: str = ""
 
     @property
     def policy(self) -> RetentionPolicy:
         """The policy to apply. Raises ConfigurationError if there is none."""
-        policy = self.rules or self.selected.retention
-        if policy is None:
+        if self.rules is None:
             raise ConfigurationError(
                 f"prune {self.selected.namespace}/{self.selected.name}",
                 "the cluster has no retention policy, so all backups are kept",
                 hint="set spec.backup.retention, or give rules such as --keep-daily 7",
             )
-        return policy
+        return self.rules
 
 
 @dataclass(frozen=True)

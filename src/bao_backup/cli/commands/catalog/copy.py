@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from pathlib import Path
 
 import click
@@ -14,6 +15,7 @@ from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_ta
 from bao_backup.cli.selection.waiting import seconds_of
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.resolve.overrides import copies_with
 from bao_backup.executor.tasks.copy import CopyOrder, check_same_keys
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import COPY
@@ -66,12 +68,15 @@ def copy_command(
     """Copy the good backups of a cluster into a secondary target, where they are missing or damaged.
 
     Each backup is verified on the way, and keeps its key, its receipt and its signature. No backup is
-    deleted.
+    deleted. The `maxAge` of the document's `copy` applies unless --into, --since or --until is given.
     """
 
     def load() -> CopyOrder:
         selected = select_backups(source)
-        return CopyOrder(selected, _open_second(selected, into, into_credentials), selection)
+        wanted = selection if into else copies_with(selected.spec, selection, datetime.now(UTC))
+        if wanted != selection and not quiet:
+            print_message("spec.backup.copy.maxAge leaves older backups out; --since copies them, too")
+        return CopyOrder(selected, _open_second(selected, into, into_credentials), wanted)
 
     with reporter_for(quiet=quiet) as reporter:
         done, ended = run_task(

@@ -16,7 +16,9 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.catalog.retention import Plan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.resolve.overrides import retention_with
 from bao_backup.core.run.tasks import MARGIN, PRUNE_SECONDS
+from bao_backup.core.schedule.cron import check_time_zone
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import size_in_words, time_in_words
 from bao_backup.executor.tasks.frame import plan_task, run_task
@@ -31,29 +33,38 @@ Examples:
   bao-backup prune --config clusters.yaml --dry-run
   bao-backup prune --config clusters.yaml
   bao-backup prune --target s3://backups --cluster default/vault \\
-    --keep-daily 7 --keep-monthly 12 --dry-run
+    --keep-daily 7 --keep-monthly 12 --time-zone Europe/Berlin --dry-run
 """
 _COUNTS = ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "min_keep")
 
 
 def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options of a retention policy, as the one argument `policy`. None if no option is set."""
+    """Add the options of a retention policy, as the one argument `given`: the fields that are set."""
 
     @functools.wraps(command)
-    def with_policy(*, max_age: str | None, **options: Any) -> Any:
+    def with_policy(*, max_age: str | None, time_zone: str | None, **options: Any) -> Any:
         rules = {name: options.pop(name) for name in _COUNTS}
         given: dict[str, Any] = {name: count for name, count in rules.items() if count is not None}
         if max_age is not None:
             given["max_age"] = _age(max_age)
-        return command(policy=RetentionPolicy(**given) if given else None, **options)
+        if time_zone is not None:
+            check_time_zone(time_zone)
+            given["time_zone"] = time_zone
+        return command(given=given, **options)
 
+    with_policy = click.option(
+        "--time-zone",
+        metavar="ZONE",
+        help="Time zone of days, weeks and months, e.g. Europe/Berlin. Default: the document's, or UTC.",
+    )(with_policy)
     with_policy = click.option(
         "--max-age", metavar="DURATION", help="Drop older backups, e.g. 168h. Keep rules take precedence."
     )(with_policy)
     for name in reversed(_COUNTS):
         words = {
-            "max_count": "Keep the newest N. Any rule here replaces the document's policy.",
-            "min_keep": "Never drop the newest N proven backups, whatever other rules say.  [default: 1]",
+            "max_count": "Keep the newest N. Any --max or --keep option replaces all rules of the document.",
+            "min_keep": "Never drop the newest N proven backups, whatever the rules say. Default: the"
+            " document's, or 1.",
         }
         unit = name.removeprefix("keep_").replace("daily", "day").removesuffix("ly")
         with_policy = click.option(
@@ -88,7 +99,7 @@ def prune_command(
     *,
     source: ClusterSelection,
     output: str,
-    policy: RetentionPolicy | None,
+    given: dict[str, Any],
     cluster_id: str,
     dry_run: bool,
     result: Path | None,
@@ -99,7 +110,11 @@ def prune_command(
     """
 
     def load() -> PruneOrder:
-        return PruneOrder(select_backups(source, Task.PRUNE), policy, cluster_id)
+        selected = select_backups(source, Task.PRUNE)
+        policy = retention_with(selected.retention, selected.spec, given)
+        if output == "table" and policy is not None and _has_keep_rules(policy):
+            print_message(f"keep rules count in the time zone {policy.time_zone}")
+        return PruneOrder(selected, policy, cluster_id)
 
     def show(justified: JustifiedPlan) -> None:
         if output == "table":
@@ -111,7 +126,7 @@ def prune_command(
         plan = justified.plan
         print_message(f"{len(plan.kept)} to keep, {len(plan.dropped)} to drop; a dry run deletes nothing")
         if output == "json":
-            print_json({"dryRun": True, "plan": plan.decisions, "outcome": None})
+            print_json({"dryRun": True, "timeZone": plan.time_zone, "plan": plan.decisions, "outcome": None})
         return 0
     # A manager kills its run when the time is over: end before that, with a result.
     seconds = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
@@ -122,10 +137,15 @@ def prune_command(
     if output == "json":
         # With all fields, also empty ones.
         outcome = {"kept": done.outcome.kept, "dropped": done.outcome.dropped, "failed": done.outcome.failed}
-        print_json({"dryRun": False, "plan": done.plan.decisions, "outcome": outcome})
+        planned = {"timeZone": done.plan.time_zone, "plan": done.plan.decisions}
+        print_json({"dryRun": False, **planned, "outcome": outcome})
     if done.error is not None:
         raise done.error
     return 0
+
+
+def _has_keep_rules(policy: RetentionPolicy) -> bool:
+    return any(rules.keep_rules for rules in (policy, policy.pre_upgrade) if rules is not None)
 
 
 def _print_plan(plan: Plan) -> None:

@@ -6,12 +6,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import seconds_of
-from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, ScrubPolicy, last_read
+from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, last_read
+from bao_backup.core.resolve.overrides import scrub_with
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words
 from bao_backup.executor.tasks.frame import plan_task, run_task
 from bao_backup.executor.tasks.scrub import ScrubOrder, summary_of
@@ -74,13 +76,16 @@ def scrub_command(
     """Read stored backups again, those longest unread first, and verify them.
 
     The time of each reading is written beside the backup. A damaged backup does not count as good any more:
-    not as "latest", and not for retention.
+    not as "latest", and not for retention. The defaults of --every-days and --max-bytes are those of the
+    document's `scrub`, if it has one.
     """
+    given_as = click.get_current_context().get_parameter_source
+    options = {"every_days": every_days, "max_bytes": max_bytes}
+    given = {name: value for name, value in options.items() if given_as(name) is not ParameterSource.DEFAULT}
 
     def load() -> ScrubOrder:
-        return ScrubOrder(
-            select_backups(source, tiers=True), ScrubPolicy(every_days=every_days, max_bytes=max_bytes)
-        )
+        selected = select_backups(source, tiers=True)
+        return ScrubOrder(selected, scrub_with(selected.spec, given))
 
     if dry_run:
         _show_plan(plan_task(SCRUB, load, result, LogReporter(quiet=quiet)), output, datetime.now(UTC))

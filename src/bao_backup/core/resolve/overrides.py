@@ -1,0 +1,90 @@
+"""Applies a command's options to a document. Each replaces only what it names; the rest stays.
+
+`tests/cli/test_overrides.py` finds every option beside --config, and requires a statement about it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.catalog.scrub import ScrubPolicy
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.documents.auth import Auth
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.schedule.duration import parse_duration
+from bao_backup.core.server.auth_methods import AuthMethod
+
+#: The rules that drop backups, each unset. They only make sense together, so one option replaces them all.
+_NO_RULES: Mapping[str, Any] = {
+    **dict.fromkeys(
+        ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly"), 0
+    ),
+    "max_age": None,
+    "pre_upgrade": None,
+}
+
+
+def retention_with(
+    own: RetentionPolicy | None, spec: BackupSpec | None, given: Mapping[str, Any]
+) -> RetentionPolicy | None:
+    """The policy `own` with the `given` fields. None if neither has a policy.
+
+    The time zone, `min_keep`, `count_adopted` and the lock stay unless they are given themselves.
+    """
+    if own is None:
+        if given.keys() <= {"time_zone"}:
+            return None
+        own = RetentionPolicy()
+        if spec is not None:
+            locked_for = timedelta(days=spec.target.lock_days) or None
+            own = RetentionPolicy(time_zone=spec.time_zone, locked_for=locked_for)
+    if not given.keys().isdisjoint(_NO_RULES):
+        own = replace(own, **_NO_RULES)
+    if own.pre_upgrade is not None and "time_zone" in given:
+        own = replace(own, pre_upgrade=replace(own.pre_upgrade, time_zone=given["time_zone"]))
+    return replace(own, **given)
+
+
+def scrub_with(spec: BackupSpec | None, given: Mapping[str, int]) -> ScrubPolicy:
+    """The policy of `spec.backup.scrub`, or else the default one, with the `given` fields."""
+    own = ScrubPolicy()
+    if spec is not None and spec.scrub is not None:
+        own = ScrubPolicy(every_days=spec.scrub.every_days, max_bytes=spec.scrub.max_bytes_per_run)
+    return replace(own, **given)
+
+
+def copies_with(spec: BackupSpec | None, given: Selection, now: datetime) -> Selection:
+    """The backups to copy to the document's secondary target: its `maxAge` holds unless a time is given."""
+    if spec is None or spec.copy is None or not spec.copy.max_age or given.since or given.until:
+        return given
+    return replace(given, since=now - parse_duration(spec.copy.max_age))
+
+
+def server_with(document: OpenBaoCluster, given: ConnectionSpec, token_file: Path | None) -> OpenBaoCluster:
+    """The document with the addresses, the CA, the server name and the token that are given."""
+    spec, connection = document.spec, document.spec.connection
+    if given.addresses:
+        # What the document allows is about its own servers.
+        connection = replace(
+            connection or ConnectionSpec(), addresses=given.addresses, service=None, allow_insecure=False
+        )
+    if connection is not None:
+        connection = replace(
+            connection,
+            server_name=given.server_name or connection.server_name,
+            allow_insecure=given.allow_insecure or connection.allow_insecure,
+        )
+        if given.ca_file:
+            connection = replace(connection, ca_file=given.ca_file, ca_secret_ref=None)
+    backup = spec.backup
+    if backup is not None and token_file is not None:
+        backup = replace(backup, auth=Auth(method=AuthMethod.TOKEN, file=str(token_file)))
+    return replace(document, spec=replace(spec, connection=connection, backup=backup))

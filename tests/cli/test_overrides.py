@@ -1,0 +1,196 @@
+"""Where options and a document meet, an option replaces what it names, and the rest of the document stays."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import click
+import msgspec
+import pytest
+from msgspec.structs import asdict
+from tests.cli.world import FIRST, both
+
+from bao_backup.cli.commands.catalog.prune import policy_options
+from bao_backup.cli.program import program
+from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.restore import RestoreChoice, settings_of
+from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.resolve.overrides import retention_with
+
+RULES = (
+    "--max-count",
+    "--max-age",
+    *(f"--keep-{each}ly" for each in ("hour", "dai", "week", "month", "year")),
+)
+SERVER = ("--to", "--ca-file", "--server-name", "--allow-insecure", "--token-file")
+#: Commands ("*": all) -> the options that the tests below set beside a document.
+TESTED = {
+    "prune": {*RULES, "--min-keep", "--time-zone"},
+    "scrub": {"--every-days", "--max-bytes"},
+    "copy": {"--into", "--since"},
+    "restore": set(SERVER),
+    "backup": set(SERVER),
+    "check": set(SERVER),
+    "*": {"--trusted-key"},
+}
+#: Options that are named like a field, or speak of the document, and replace nothing in it.
+BESIDE = {
+    # They choose the document, or stand for all of it. Receivers add to those of the Secret.
+    "*": {"--config", "--target", "--namespace", "--notify", "--key", "--file"},
+    # It writes to a server that the options alone name.
+    "secrets restore": set(SERVER),
+    "health": {"--max-age"},
+}
+
+
+def subjects(command: click.Command, name: str = "") -> Iterator[tuple[str, str]]:
+    """Each option beside --config that has the name of a field, or whose help speaks of the document."""
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for each in command.list_commands(context):
+            yield from subjects(command.get_command(context, each), f"{name} {each}".strip())
+    elif any("--config" in each.opts for each in command.params):
+        _, parts = msgspec.json.schema_components([BackupSpec, ConnectionSpec])
+        fields = {field.lower() for part in parts.values() for field in part.get("properties", ())}
+        for option in (each for each in command.params if isinstance(each, click.Option)):
+            flag = max(option.opts, key=len)
+            if flag.replace("-", "") in fields or "document" in (option.help or ""):
+                yield name, flag
+
+
+def test_every_meeting_is_known():
+    """A new option of this kind needs a function in `core.resolve.overrides` and a test here."""
+    found = set(subjects(program))
+    assert {("prune", "--keep-daily"), ("restore", "--ca-file"), ("secrets get", "--trusted-key")} <= found
+    known = (TESTED["*"], BESIDE["*"])
+    unknown = {
+        (name, flag)
+        for name, flag in found
+        if not any(flag in flags for flags in (*known, TESTED.get(name, ()), BESIDE.get(name, ())))
+    }
+    assert unknown == set()
+
+
+# --- prune ---------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("flag", sorted(TESTED["prune"]))
+def test_a_retention_option_leaves_every_guard(flag):
+    """Each field of a policy is a rule or a guard. A field that is added later counts as a guard."""
+    values = {int: 7, bool: True, str: "Asia/Tokyo", type(None): timedelta(days=7)}
+    full = {name: values[type(default)] for name, default in asdict(RetentionPolicy()).items()}
+    own = RetentionPolicy(**full | {"pre_upgrade": ClassPolicy(max_count=7, time_zone="Asia/Tokyo")})
+    parse = click.command()(policy_options(lambda given: given))
+    value = {"--max-age": "3h", "--time-zone": "Europe/Berlin"}.get(flag, "3")
+    given = parse.main([flag, value], standalone_mode=False)
+    merged = asdict(retention_with(own, None, given))
+    changed = {name for name, before in asdict(own).items() if merged[name] != before}
+    rules = {each[2:].replace("-", "_") for each in RULES} | {"pre_upgrade"}
+    others = {"--min-keep": {"min_keep"}, "--time-zone": {"time_zone", "pre_upgrade"}}
+    assert changed == others.get(flag, rules)
+    assert given.items() <= merged.items()
+
+
+@pytest.mark.parametrize("retention", [{"keepMonthly": 12}, None], ids=["with rules", "without"])
+def test_the_last_evening_of_a_month(command, world, retention):
+    """In New York, the first backup is October's. In UTC it is November's, and the second replaces it."""
+    october, november = world.add(0), world.add(1)
+    world.configure(world.document(timeZone="America/New_York", retention=retention))
+    answer = command("prune", "--keep-monthly", "12")
+    assert "time zone America/New_York" in answer.err
+    assert world.files() == both(october, november)
+    url = ("--target", f"file://{world.target}", "--keep-monthly", "12", "--dry-run", "--output", "json")
+    for zone, kept in ((["--time-zone", "America/New_York"], [True, True]), ([], [True, False])):
+        plan = command("prune", *url, *zone, config=None).json
+        assert (plan["timeZone"], [each["keep"] for each in plan["plan"]]) == ((*zone, "", "UTC")[1], kept)
+
+
+def test_min_keep_outlasts_a_rule(command, world):
+    """It is a guard of the document, and no rule."""
+    keys = [world.add(day) for day in range(4)]
+    world.configure(world.document(retention={"maxCount": 9, "minKeep": 3}))
+    assert command("prune", "--max-count", "1").code == 0
+    assert world.files() == both(*keys[1:])
+
+
+def test_a_wrong_zone_deletes_nothing(command, world):
+    """The error names it."""
+    keys = [world.add(day) for day in range(2)]
+    answer = command("prune", "--max-count", "1", "--time-zone", "Mars/Olympus")
+    assert (answer.code, "Mars/Olympus" in answer.complaint) == (1, True)
+    assert world.files() == both(*keys)
+
+
+# --- the other commands --------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("options", "due", "postponed"),
+    [((), 1, 2), (("--max-bytes", "0"), 3, 0), (("--every-days", "30"), 0, 0), (("--every-days", "1"), 1, 2)],
+)
+def test_scrub(command, world, options, due, postponed):
+    """The option counts also if it has the value of the default."""
+    for day in range(3):
+        world.add(day)
+    world.configure(world.document(scrub={"schedule": "@daily", "everyDays": 1, "maxBytesPerRun": 1}))
+    plan = command("scrub", "--dry-run", "--output", "json", *options).json
+    assert (len(plan["due"]), len(plan["postponed"])) == (due, postponed)
+
+
+@pytest.mark.parametrize(("options", "count"), [((), 1), (("--since", "9d"), 2), (("--into",), 2)])
+def test_copy(command, world, options, count):
+    """`maxAge` keeps a copy from bringing back what was pruned there."""
+    today, second = (datetime.now(UTC) - FIRST).days, world.folder / "second"
+    second.mkdir()
+    world.add(today - 5), world.add(today)
+    target = {"provider": "file", "path": str(second)}
+    world.configure(world.document(copy={"schedule": "@daily", "maxAge": "2d", "target": target}))
+    answer = command("copy", *options, *([f"file://{second}"] if "--into" in options else []))
+    assert (answer.code, "maxAge" in answer.err) == (0, count == 1)
+    assert len(list(second.rglob("*.snap"))) == count
+
+
+@pytest.mark.parametrize(
+    ("given", "field"),
+    [
+        ({"to": ("https://other:8200",)}, "addresses"),
+        ({"ca_file": Path("/other.crt")}, "ca_file"),
+        ({"server_name": "other"}, "server_name"),
+        ({"allow_insecure": True}, "allow_insecure"),
+        ({"token_file": Path("/token")}, "auth"),
+    ],
+)
+def test_restore(world, given, field):
+    """Each option changes one setting."""
+    world.spec["connection"] = {"addresses": ["https://a:8200"], "caFile": "/a.crt", "serverName": "a"}
+    world.configure()
+    source, choice = ClusterSelection(config=world.config), RestoreChoice(latest=True)
+    before, after = (
+        asdict(each.bao.connection) | {"auth": each.bao.auth} | asdict(each) | {"bao": None}
+        for each in (settings_of(source, choice), settings_of(source, replace(choice, **given)))
+    )
+    assert {name for name in before if before[name] != after[name]} == {field}
+
+
+@pytest.mark.parametrize("name", ["backup", "check"])
+def test_a_run_takes_its_server_from_the_document_alone(command, name):
+    """So the options are refused, and not ignored."""
+    answer = command(name, "--server-name", "other")
+    assert (answer.code, "the document names the servers" in answer.complaint) == (1, True)
+
+
+def test_a_backup_obeys_a_trusted_key(command, world, server):
+    """No backup has its signature, so none counts, and retention deletes none."""
+    assert server.address and command("key", "generate", "signing", config=None).code == 0  # noqa: PT018
+    old = world.add(0)
+    world.configure(world.document(retention={"maxCount": 1}))
+    (public,) = world.folder.glob("signing*.pub")
+    assert command("backup", "--trusted-key", str(public)).code == 0
+    assert old in world.files()
+    assert command("backup").code == 0
+    assert old not in world.files()
