@@ -121,6 +121,13 @@ class Store(Protocol):
         """
         ...
 
+    def now(self, prefix: str, /) -> datetime | None:
+        """The time by the store's own clock. It needs no free space. None if the store does not tell it.
+
+        `prefix` is a folder with objects.
+        """
+        ...
+
     def describe(self) -> StoreFacts:
         """The facts that the store reports: versions, locks and lifecycle rules. Changes nothing.
 

@@ -89,7 +89,11 @@ def refusing_bucket(code: str, world: World) -> HttpServer:
     about = {"ETag": '"1"', "Last-Modified": "Sun, 01 Nov 2026 02:00:00 GMT"}
 
     def answer(request: HttpRequest) -> HttpResponse:
-        if request.method not in ("GET", "HEAD"):
+        if (
+            request.method not in ("GET", "HEAD")
+            or "object-lock" in request.target
+            or "retention" in request.target
+        ):
             return HttpResponse(403, f"<Error><Code>{code}</Code><Message>no</Message></Error>")
         if "list-type" in request.query:
             sizes = {name: (world.target / name).stat().st_size for name in sorted(world.files())}

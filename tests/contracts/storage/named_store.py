@@ -74,6 +74,9 @@ class InFolder:
     def sweep(self, prefix, *dead_after):
         return self._store.sweep(self._prefix(prefix), *dead_after)
 
+    def now(self, prefix):
+        return self._store.now(self._prefix(prefix))
+
     def _key(self, key: str) -> str:
         return f"{self._folder}/{check_key(key)}"
 

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 from collections.abc import Iterator
+from datetime import timedelta
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -39,6 +40,17 @@ def test_asking_changes_nothing(store: Store) -> None:
     assert facts.versioning in (False, UnknownFact.NOT_OFFERED)
     assert store.describe().lifecycle == facts.lifecycle
     assert keys(store) == [KEY]
+
+
+def test_the_time_is_not_before_the_last_write(store):
+    """Folders and S3 can be full, and so tell it. Nothing is written for it."""
+    store.create(KEY, b"body")
+    written, now = store.head(KEY).modified, store.now(KEY.rpartition("/")[0])
+    assert keys(store) == [KEY]
+    if now is None:
+        assert not store.location.startswith(("file:", "s3:"))
+    else:
+        assert timedelta(seconds=-2) < now - written < timedelta(hours=1)
 
 
 def test_a_folder(tmp_path: Path) -> None:

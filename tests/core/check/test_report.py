@@ -218,13 +218,13 @@ def test_a_lock_of_the_store() -> None:
 @pytest.mark.parametrize(
     ("expected", "remedy"),
     [
-        ({"retention": DROPS}, "s3.objectLock: true"),
+        ({"retention": DROPS}, ""),
         ({"locked_by_default": True, "lock_seen": False}, "s3:GetObjectRetention"),
         ({"retention": DROPS, "locked_by_default": True, "lock_seen": True}, ""),
     ],
 )
 def test_a_lock_that_runs_do_not_know(expected, remedy):
-    """The document does not name it, or the identity may not read it."""
+    """Runs find it without an option. An option without a lock is a mistake."""
     line = line_of("lock", StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days"), **expected)
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 

@@ -14,7 +14,13 @@ from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity, Receipt, decode_receipt, encode_receipt
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.errors.storage import StorageClockError, StorageDeniedError, StorageError
+from bao_backup.core.errors.storage import (
+    StorageClockError,
+    StorageDeniedError,
+    StorageError,
+    StorageFullError,
+    StorageQuotaError,
+)
 from bao_backup.flows.backup.retention import check_store_clock, justified_plan, refuse_wrong_clock
 from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
 
@@ -173,6 +179,23 @@ def test_without_the_stores_clock_nothing_is_deleted_by_age(method: Literal["cre
     with pytest.raises(StorageDeniedError, match="clock is unknown, so nothing is deleted by age") as caught:
         check_store_clock(store, PREFIX, Fast(site), 1, required=True)
     assert f"write, read and delete {PREFIX}/.bao-backup-check-*" in caught.value.hint
+
+
+@pytest.mark.parametrize("full", [StorageFullError, StorageQuotaError])
+def test_a_full_store_is_asked_for_its_time(full):
+    """A wrong clock is still found. If the store does not tell its time, the hint needs no space."""
+    site = crowded()
+    faults = [
+        Fault("create", full("write", "full"), times=3),
+        Fault("describe", full("touch", "full"), call=3),
+    ]
+    store = FaultyStore(site.store, faults)
+    check_store_clock(store, PREFIX, site.clock, 1, required=True)
+    with pytest.raises(StorageClockError):
+        check_store_clock(store, PREFIX, Fast(site), 2, required=True)
+    with pytest.raises(full) as caught:
+        check_store_clock(store, PREFIX, site.clock, 3, required=True)
+    assert "--max-count" in caught.value.hint
 
 
 def test_a_probe_that_is_locked_still_shows_the_stores_clock() -> None:

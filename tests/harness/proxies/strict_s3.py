@@ -24,8 +24,9 @@ _WRITES = (Call.PUT, Call.PART)
 class StrictS3(FaultyProxy):
     """Refuses what Amazon refuses, and each name that is used twice without a condition."""
 
-    def __init__(self, target: str, *, locks: bool, region: str = REGION) -> None:
-        """`locks`: the bucket locks objects by default."""
+    def __init__(self, target: str, *, locks: bool, region: str = REGION, once: bool = True) -> None:
+        """`locks`: the bucket locks objects by default. `once`: refuse a name that was used before."""
+        self._once = once
         super().__init__(target)
         self._locks = locks
         self._region = region
@@ -64,7 +65,7 @@ class StrictS3(FaultyProxy):
 
     def _reuse(self, call: Call, path: str, headers: Mapping[str, str]) -> CallFault | None:
         parts = urlsplit(path)
-        if call not in (Call.PUT, Call.INITIATE) or (call is Call.PUT and parts.query):
+        if not self._once or call not in (Call.PUT, Call.INITIATE) or (call is Call.PUT and parts.query):
             return None
         if parts.path in self._names and not {"if-match", "if-none-match"} & set(headers):
             return _answer(403, "AccessDenied", "the name was used before")

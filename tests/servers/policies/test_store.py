@@ -13,11 +13,16 @@ from typing import Any
 import pytest
 from tests.harness import build
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.proxies.strict_s3 import StrictS3
 from tests.harness.storage.identities import OpenIdIssuer
 from tests.harness.storage.minio import ADMIN, Minio
 from tests.harness.storage.s3 import S3
 from tests.servers.places import BucketPlace
 from tests.servers.program import Ended, Site
+
+from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.holds import PINNED
+from bao_backup.core.policies.request import Purpose
 
 pytestmark = pytest.mark.servers
 
@@ -177,10 +182,13 @@ NEEDED: dict[str, Callable[[Ended, Least], None]] = {
     "s3:ListBucketMultipartUploads": not_swept,
 }
 
+#: Needed only where the bucket locks. The tests of locks show that.
+READ_LOCKS = {"s3:GetObjectRetention", "s3:GetObjectLegalHold"}
+
 
 def test_every_action_has_its_row(least: Least) -> None:
     """The table below is of the whole policy."""
-    assert actions_of(least.printed()) == NEEDED.keys()
+    assert actions_of(least.printed()) == NEEDED.keys() | READ_LOCKS
 
 
 @pytest.mark.parametrize("action", NEEDED)
@@ -190,6 +198,49 @@ def test_nothing_of_the_policy_is_too_much(least: Least, action: str) -> None:
     least.as_owner(policy)
     least.allow(without(policy, action))
     NEEDED[action](least.back_up(), least)
+
+
+# --- the table of docs/how-to/policies.md ---------------------------------------------------------
+
+_STATEMENTS = {*AttestationKind, PINNED}
+#: A key of each kind of object in a cluster's folder.
+OBJECTS = {
+    "backup": ABANDONED,
+    "receipt": f"{ABANDONED}.json",
+    "probe": f"{PREFIX}/.bao-backup-check-0a1b2c3d",
+    **{str(kind): f"{ABANDONED}.{kind}-2026-01-02T00-00-00Z.json" for kind in _STATEMENTS},
+}
+ALL = set(OBJECTS)
+#: The purpose and the retention -> what it may write, and what it may delete.
+ROWS = [
+    ("backup", {"maxCount": 1}, ALL, ALL),
+    ("backup", {"minKeep": 1}, ALL, set()),
+    ("restore", {"maxCount": 1}, ALL, set()),
+    ("prune", {"maxCount": 1}, {"receipt", "probe"}, ALL),
+    ("copy", {"maxCount": 1}, ALL, {"pinned", "shrunk"}),
+    ("verify", {"maxCount": 1}, {"receipt", "verified", "damaged", "opened", "drilled"}, {"damaged"}),
+]
+
+
+def test_each_row_of_the_table(least):
+    """Each kind of object, and each method: what is not allowed is denied, and so is another cluster's."""
+    assert {row[0] for row in ROWS} == set(Purpose)
+    bucket, root = least.place.bucket, least.place.minio.root
+    target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups")
+    copy = {"schedule": "@daily", "target": least.place.target(least.site, keys=least.user.keys)}
+    for purpose, retention, writes, deletes in ROWS:
+        first = target | {"bucket": "first"} if purpose == "copy" else target
+        more = {"copy": copy} if purpose == "copy" else {}
+        least.site.describe(CLUSTER, least.openbao, first, retention=retention, **more)
+        least.allow(least.printed(purpose))
+        allowed = {"GET": set(), "PUT": set(), "DELETE": set()}
+        for kind, key in (OBJECTS | {"foreign": FOREIGN}).items():
+            root.put(bucket, key, b"there")
+            for method, kinds in allowed.items():
+                status = least.user.request(method, f"/{bucket}/{key}").status
+                assert status in {200, 204, 403}
+                kinds.update([kind] if status != 403 else [])
+        assert allowed == {"GET": ALL, "PUT": writes, "DELETE": deletes}, (purpose, retention)
 
 
 # --- who reads ------------------------------------------------------------------------------------
@@ -286,7 +337,13 @@ def test_nothing_of_who_prunes_is_too_much(least: Least, action: str) -> None:
     """Without one action, nothing is deleted by age, and each backup keeps its receipt."""
     both = set(old_and_new(least))
     policy = least.printed("prune")
-    assert actions_of(policy) == {"s3:GetObject", "s3:DeleteObject", "s3:PutObject", "s3:ListBucket"}
+    assert actions_of(policy) == {
+        "s3:GetObject",
+        "s3:DeleteObject",
+        "s3:PutObject",
+        "s3:ListBucket",
+        *READ_LOCKS,
+    }
     least.allow(without(policy, action))
     ended = least.site.run("prune", CLUSTER)
     assert (ended.code, "StorageDenied" in ended.err) == (5, True), ended.err
@@ -301,7 +358,7 @@ def test_who_restores_reads_and_takes_a_safety_backup(least: Least) -> None:
     policy = least.printed()
     first = least.as_owner(policy).result["key"]
     restoring = least.printed("restore")
-    assert actions_of(restoring) == actions_of(policy) - {"s3:DeleteObject"}
+    assert actions_of(restoring) == actions_of(policy) - {"s3:DeleteObject", *READ_LOCKS}
     least.allow(restoring)
     snapshot = str(least.site.folder / "vault.snap")
     assert least.site.run("download", CLUSTER, "latest", snapshot).code == 0
@@ -412,6 +469,58 @@ def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
     least.allow(least.printed("prune"))
     assert "it is locked until" in site.run("prune", CLUSTER).err
     assert proven(least) == {first["key"], second["key"]}
+
+
+def locking_by_default(openbao, site, locking, bucket, front=None) -> Least:
+    """A bucket with a default retention, of which the document says nothing."""
+    locking.root.make_lockable(bucket)
+    locking.root.ask("PUT", f"/{bucket}", {"object-lock": ""}, LONGER.encode())
+    user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
+    least = Least(site, BucketPlace(locking, bucket), openbao, user)
+    least.describe(**({"endpoint": front.url} if front else {}))
+    return least
+
+
+def lock_line(least: Least) -> dict[str, str]:
+    """What `check` says of locks."""
+    lines = least.site.run("check", CLUSTER, "--output", "json").json["lines"]
+    return next(line for line in lines if line["name"] == "lock")
+
+
+def test_check_warns_if_nothing_tells_of_locks(openbao, site, locking):
+    """A policy without the right to read locks keeps working: retention deletes."""
+    least = locking_by_default(openbao, site, locking, "blind")
+    first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
+    assert least.back_up().result["retention"]["dropped"] == [first["key"]]
+    line = lock_line(least)
+    assert (line["state"], "s3:GetObjectRetention" in line["remedy"]) == ("Warning", True)
+
+
+def test_a_demand_for_checksums_shows_that_the_bucket_locks(openbao, site, locking):
+    """As at Amazon. Backups and pins work, and no backup is hidden although no lock can be read."""
+    with StrictS3(locking.url, locks=True, once=False) as front:
+        least = locking_by_default(openbao, site, locking, "demands", front)
+        first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
+        second = least.back_up().result
+        assert "its lock is unknown, so it is kept" in second["retention"]["failed"][0]
+        assert site.run("prune", CLUSTER).code == 5
+        assert [site.run(each, CLUSTER, "latest").code for each in ("pin", "unpin")] == [0, 0]
+    assert proven(least) == {first["key"], second["key"]}
+
+
+def test_a_legal_hold_keeps_a_backup(openbao, site, locking):
+    """The printed policy reads it, in a bucket that locks nothing by default."""
+    locking.root.make_lockable("held")
+    user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
+    least = Least(site, BucketPlace(locking, "held"), openbao, user)
+    least.describe()
+    held = least.as_owner(least.printed()).result["key"]
+    hold = b"<LegalHold><Status>ON</Status></LegalHold>"
+    digest = base64.b64encode(hashlib.md5(hold, usedforsecurity=False).digest()).decode()
+    locking.root.ask("PUT", f"/held/{held}", {"legal-hold": ""}, hold, {"content-md5": digest})
+    second, third = least.back_up().result, least.back_up().result
+    assert third["retention"]["dropped"] == [second["key"]]
+    assert proven(least) == {held, third["key"]}
 
 
 @pytest.mark.parametrize("tags", [{}, {"bao-backup-expires": "true"}], ids=["all", "tagged"])

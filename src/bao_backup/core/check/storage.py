@@ -15,7 +15,6 @@ from bao_backup.core.check.report import CheckLine, failed, not_permitted, passe
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.policies.lifecycle import CENTURY
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
-from bao_backup.core.storage.options import LockMode
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.core.values import Value
 
@@ -50,6 +49,8 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     pinned: tuple[StoredBackup, ...] = ()
     #: Whether the store told the lock of a new object. None: no object was written.
     lock_seen: bool | None = None
+    #: Whether the identity deleted the probes, and so could prune.
+    may_delete: bool = False
 
 
 def judge_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
@@ -94,12 +95,18 @@ def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine |
     if expected.locked_by_default and expected.lock_seen is False:
         remedy = "give the bucket a default retention, and the identity the right s3:GetObjectRetention"
         return warned("lock", "s3.objectLock is set, but the probe has no known lock", remedy)
-    # Only S3's locks have a mode. Other stores refuse to delete a locked object.
-    hides = facts.lock_default.startswith(tuple(LockMode))
-    if hides and not expected.locked_by_default and drops(expected.retention):
-        words = f"the store locks each object ({facts.lock_default}), and retention hides locked backups"
-        return warned("lock", words, "set spec.backup.target.s3.objectLock: true")
-    return None
+    if (
+        not facts.locks_unreadable
+        or facts.lock is False
+        or not (expected.may_delete or drops(expected.retention))
+    ):
+        return None
+    remedy = "allow the identity s3:GetObjectRetention, as bao-backup policy store prints it for retention"
+    if facts.locks_expected or facts.lock_default:
+        words = "the store locks objects, and the identity may not read locks: retention deletes nothing"
+        return warned("lock", words, remedy)
+    words = "the identity may not read locks: retention would hide a locked backup behind a delete marker"
+    return warned("lock", words, remedy)
 
 
 def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:

@@ -6,6 +6,8 @@ The reason is always that of the finer type.
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from bao_backup.core.errors.base import BaoBackupError
 
 
@@ -34,6 +36,9 @@ class ObjectLockedError(StorageDeniedError):
 
     reason = "ObjectLocked"
     default_hint = "this is no fault: wait until the object's retention ends, or remove the hold"
+
+    #: The end of the lock, if the store told it.
+    until: datetime | None = None
 
 
 class StorageLoginError(StorageError):

@@ -69,6 +69,10 @@ class StoreFacts(Value, frozen=True, kw_only=True):
     lock: bool | UnknownFact = UnknownFact.NOT_OFFERED
     #: The default lock of new objects, as text. Empty: none.
     lock_default: str = ""
+    #: For stores that hide a locked object in place of deleting it: whether this one is known to lock, and
+    #: whether it denied reading the lock of an object that was just written.
+    locks_expected: bool = False
+    locks_unreadable: bool = False
     #: The rules that delete or archive current objects.
     lifecycle: tuple[ExpiryRule, ...] | UnknownFact = UnknownFact.NOT_OFFERED
     #: The rules that delete unfinished uploads.

@@ -19,6 +19,7 @@ from bao_backup.core.errors.storage import (
     StorageClockError,
     StorageDeniedError,
     StorageError,
+    StorageFullError,
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, UntrustedBackupError, VerificationError
 from bao_backup.core.schedule.clocks import clock_offset
@@ -173,6 +174,8 @@ def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, r
             return
         why = f"the store's clock is unknown, so nothing is deleted by age: {error.why}"
         hint = error.hint
+        if isinstance(error, StorageFullError):
+            hint = "free some space with bao-backup prune --max-count N, which needs no clock"
         if isinstance(error, StorageDeniedError):
             key, _ = probe_keys(prefix, number)
             hint = (
@@ -186,11 +189,18 @@ def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, r
 def store_clock_offset(store: Store, prefix: str, clock: Clock, number: int) -> timedelta:
     """How far the store's clock is ahead of this machine's.
 
-    It writes a small object, looks at its time, and deletes it. Raises StorageError if the time is unknown.
+    It writes a small object, looks at its time, and deletes it. A full store is asked for its time instead.
+    Raises StorageError if the time is unknown.
     """
     key, _ = probe_keys(prefix, number)
     before = clock.now()
-    store.create(key, b"written to compare clocks\n")
+    try:
+        store.create(key, b"written to compare clocks\n")
+    except StorageFullError:
+        before = clock.now()
+        if (theirs := store.now(prefix)) is None:
+            raise
+        return clock_offset(before, theirs, clock.now())
     try:
         modified = store.head(key).modified
         after = clock.now()

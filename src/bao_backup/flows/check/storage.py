@@ -247,6 +247,7 @@ class StoreCheck:
                 return failed("delete", error)
             words = f"{error.doing}: {error.why}; the probe stays, and nothing else is to be deleted here"
             return not_permitted("delete", words, f"no retention needs it now; for one: {error.hint}")
+        self._expected = replace(self._expected, may_delete=True)
         return passed("delete", "the probes are gone")
 
     def _clean_up(self, store: Store) -> None:

@@ -125,6 +125,10 @@ class FaultyStore:
         """As the inner store."""
         return self._run(self._due("sweep", prefix), lambda: self._store.sweep(prefix, dead_after))
 
+    def now(self, prefix: str) -> datetime | None:
+        """As the inner store. Faults of `describe` apply."""
+        return self._run(self._due("describe", prefix), lambda: self._store.now(prefix))
+
     def describe(self) -> StoreFacts:
         """As the inner store."""
         return self._run(self._due("describe", ""), self._store.describe)

@@ -137,6 +137,10 @@ class MemoryStore:
         check_prefix(prefix)
         return 0
 
+    def now(self, _prefix: str, /) -> datetime:
+        """The time that new objects get."""
+        return self._now()
+
     def describe(self) -> StoreFacts:
         """The facts that the test has set."""
         return self.facts

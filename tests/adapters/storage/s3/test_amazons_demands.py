@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -79,18 +79,26 @@ def test_a_bucket_that_locks(locking: Minio, option: dict[str, object]) -> None:
     assert locked.modified <= datetime.now(UTC)
 
 
-def test_a_bucket_that_locks_by_itself(locking: Minio) -> None:
-    """If the target does not mention the bucket's lock, the error names the option."""
-    with StrictS3(locking.url, locks=True) as front:
+@pytest.mark.parametrize("first", ["small", "stream", "large"])
+def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
+    """No option is needed: after one refusal, checksums are sent. Only a large upload has to start again."""
+    key = f"{KEY}-{first}"
+    with StrictS3(locking.url, locks=True, once=False) as front:
         store = open_store(Target(bucket="locking", endpoint=front.url), s3_credentials(locking))
-        writes: list[Callable[[], object]] = [
-            lambda: store.put(KEY, blocks(12)),
-            lambda: store.create(KEY, b"{}"),
-        ]
-        for write in writes:
+        if first == "small":
+            store.create(f"{key}.first", b"{}")
+        elif first == "stream":
+            store.put(f"{key}.first", blocks(7))
+            assert read(store, f"{key}.first") == b"".join(blocks(7))
+        else:
             with pytest.raises(StorageError) as raised:
-                write()
-            assert "s3.checksum" in raised.value.hint
+                store.put(key, blocks(12))
+            assert raised.value.restartable
+        refused = list(front.refused)
+        store.put(key, blocks(12))
+        store.create(f"{key}.json", b"{}")
+        assert refused and front.refused == refused  # noqa: PT018
+        assert read(store, key) == b"".join(blocks(12))
 
 
 def test_the_wrong_region(locking: Minio) -> None:

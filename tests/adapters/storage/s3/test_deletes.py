@@ -59,6 +59,8 @@ def bucket() -> Iterator[Bucket]:
     told = Bucket(lambda _keys: result())
 
     def answer(request: HttpRequest) -> HttpResponse:
+        if "object-lock" in request.target:
+            return HttpResponse(*refusal(404, "ObjectLockConfigurationNotFoundError"))
         if request.method == "DELETE":
             told.asked.append(f"one {request.target}")
             return HttpResponse(*told.one(request.target))

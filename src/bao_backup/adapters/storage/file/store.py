@@ -175,6 +175,12 @@ class FolderStore:
                     swept += remove_if_dead(folder, entry.name, self._calls)
         return swept
 
+    def now(self, prefix: str) -> datetime:
+        """Touch the folder, which needs no block and no inode. A share takes the time from its server."""
+        with self._disk.doing("read the clock of", prefix), self._folder(_folders(prefix)) as folder:
+            os.utime(folder)
+            return _stored(prefix, os.fstat(folder)).modified
+
     def describe(self) -> StoreFacts:
         """The facts that the file system reports about the folder and its disk."""
         with self._disk.doing("look at"), self._folder([]) as folder:

@@ -13,8 +13,10 @@ from bao_backup.core.errors.storage import StorageError
 class ChunkSource:
     """Passes on the chunks of an iterator, and keeps the exception that it raised."""
 
-    def __init__(self, chunks: Iterator[bytes], most: int, *, summed: bool = False) -> None:
-        """`most`: the largest size of one object, in bytes. `summed`: compute `crc`."""
+    def __init__(self, chunks: Iterator[bytes], most: int, *, summed: bool = False, held: int = 0) -> None:
+        """`most`: the largest size of one object, in bytes. `summed`: compute `crc`. `held`: see `rewind`."""
+        self._held = held
+        self._passed: list[bytes] = []
         self._chunks = chunks
         self._most = most
         self._summed = summed
@@ -34,6 +36,15 @@ class ChunkSource:
                 return True
         return False
 
+    def rewind(self) -> bool:
+        """Begin again. Returns False, and changes nothing, after more than `held` bytes."""
+        if self.size > self._held:
+            return False
+        self._ahead.extendleft(reversed(self._passed))
+        self._passed, self.size, self.crc = [], 0, 0
+        self.begun = self.ended = False
+        return True
+
     def __iter__(self) -> Iterator[bytes]:
         return self
 
@@ -42,6 +53,10 @@ class ChunkSource:
         try:
             chunk = self._ahead.popleft() if self._ahead else next(self._chunks)
             self.size += len(chunk)
+            if self.size <= self._held:
+                self._passed.append(chunk)
+            else:
+                self._passed.clear()
             if self._summed:
                 self.crc = crc32(chunk, self.crc)
             if self.size > self._most:

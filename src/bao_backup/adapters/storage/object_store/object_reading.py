@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 import obstore
 
-from bao_backup.adapters.storage.object_store.small_objects import read_etag
+from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.object_store.small_objects import SmallObjects, read_etag
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
+    StorageError,
     StorageUnavailableError,
 )
 from bao_backup.core.storage.settings import MIB
@@ -19,6 +24,9 @@ if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore import GetOptions, GetResult
     from obstore.store import ObjectStore
+
+#: Attempts to continue a broken read that makes no progress.
+READ_TRIES = 3
 
 #: Bytes of each chunk.
 CHUNK = MIB
@@ -36,6 +44,27 @@ class ObjectReading:
     @property
     def done(self) -> bool:
         return self._size is not None and self.offset >= self._size
+
+    def chunks(self, small: SmallObjects, translator: Translator, target: Target) -> Iterator[bytes]:
+        """The object's chunks. Raises StorageError."""
+        doing, tries = translator.named("read", self._key), 0
+        while not self.done:
+            before = self.offset
+            try:
+                chunks = small.ask("read", self._key, partial(self.open, small.client, doing))
+                while True:
+                    with translator.doing("read", self._key):
+                        chunk = next(chunks, None)
+                    if chunk is None:
+                        break
+                    self.offset += len(chunk)
+                    yield chunk
+                self.check_end(doing)
+            except StorageError as error:
+                tries = 1 if self.offset > before else tries + 1
+                if not (error.transient and self.etag) or tries >= READ_TRIES:
+                    raise
+                time.sleep(target.first_retry_pause * 2**tries)
 
     def open(self, client: ObjectStore, doing: str) -> Iterator[bytes]:
         """Request the rest of the same object."""

@@ -47,7 +47,7 @@ class SmallObjects:
         self, client: ObjectStore, translator: Translator, options: ObjectOptions, target: Target
     ) -> None:
         self._target = target
-        self._client = client
+        self.client = client
         self._translator = translator
         self._options = options
         #: False once the store has refused a condition.
@@ -64,7 +64,7 @@ class SmallObjects:
 
     def head(self, key: str) -> ObjectMeta:
         """Describe an object. Raises ObjectNotFoundError, or another StorageError."""
-        return self.ask("look at", key, lambda: obstore.head(self._client, key))
+        return self.ask("look at", key, lambda: obstore.head(self.client, key))
 
     def create(self, key: str, body: bytes) -> PutResult:
         """Write an object if there is none. Raises ObjectExistsError, or another StorageError."""
@@ -114,7 +114,7 @@ class SmallObjects:
     def _write(self, key: str, body: bytes, mode: PutMode) -> PutResult:
         options = self._options
         return obstore.put(
-            self._client,
+            self.client,
             key,
             body,
             attributes=dict(options.attributes) if options.attributes else None,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -23,6 +22,7 @@ from bao_backup.adapters.storage.object_store.object_reading import ObjectReadin
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_after, list_pages
 from bao_backup.adapters.storage.object_store.small_objects import ObjectOptions, SmallObjects, read_etag
 from bao_backup.adapters.storage.object_store.tiers import Exempt, Tiers, with_thaw_command
+from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -32,7 +32,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.settings import DEAD_AFTER, MAX_PARTS, check_key, check_prefix
+from bao_backup.core.storage.settings import DEAD_AFTER, MAX_PARTS, MIB, check_key, check_prefix
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
@@ -41,8 +41,8 @@ if TYPE_CHECKING:
 
 #: Objects on each page of a listing.
 PAGE = 1000
-#: Attempts to continue a broken read that makes no progress.
-READ_TRIES = 3
+#: An upload of up to so many bytes is held in memory, if another client may have to repeat it.
+REPEATABLE = 8 * MIB
 
 _BROKEN_LIST = "upgrade the store: its lists do not advance"
 
@@ -77,35 +77,33 @@ class ObjectStoreHandle(NamedTuple):
     confirm: Callable[[Stored], None] | None = None
     #: Returns the facts of the bucket. Raises StorageError.
     describe: Callable[[], StoreFacts] = StoreFacts
+    now: Callable[[str], datetime | None] = lambda _folder: None
     #: None: every object can be read at once.
     tiers: Tiers | None = None
     exempt: Exempt = lambda _key, _until: False
     #: Returns another client for this upload, or None. It may read ahead in the source.
     upload_client: Callable[[str, ChunkSource], ObjectStore | None] | None = None
+    #: Returns the client that avoids this refusal of a write, or None.
+    other_client: Callable[[StorageError], ObjectStore | None] | None = None
+    #: Raises StorageError if deleting this object may only hide a locked one.
+    check_free: Callable[[str], None] = lambda _key: None
 
 
 class CloudStore:
     """One bucket or container. Safe for use by several threads."""
 
     def __init__(self, place: ObjectStoreHandle, target: Target) -> None:
+        self._place = place
         self._client = place.client
         self._location = place.location
         self._translator = place.translator
         proxy = (getattr(place.client, "client_options", None) or {}).get("proxy_url", "")
         self._translator.proxy = "" if proxy in ("", NOWHERE) else shown_proxy(proxy)
-        self._sweep = place.sweep
         self._check = place.check
-        self._delete_many = place.delete_many
-        self._delete_exactly = place.delete_exactly
-        self._list_page = place.list_page
         self._short_page = place.short_page if is_plain(proxy) else None
-        self._describe = place.describe
         self._tiers = place.tiers if is_plain(proxy) else None
-        self._exempt = place.exempt
         self._upload_client = place.upload_client or (lambda _key, _source: None)
         self._target = target
-        self._lock = place.lock
-        self._confirm = place.confirm
         of_class = {"Storage-Class": target.storage_class} if target.storage_class else {}
         self._attributes = {**of_class, **target.metadata} or None
         options = ObjectOptions(self._attributes, target.tags)
@@ -127,7 +125,8 @@ class CloudStore:
         The library reads the chunks in the calling thread, and panics if it is called again there. So their
         source must not use such a store in this thread.
         """
-        source = ChunkSource(chunks, self._target.part_size * MAX_PARTS, summed=True)
+        held = REPEATABLE if self._place.other_client else 0
+        source = ChunkSource(chunks, self._target.part_size * MAX_PARTS, summed=True, held=held)
         begun = datetime.now(UTC)
         # The library does not close the iterator if a request fails.
         try:
@@ -157,10 +156,22 @@ class CloudStore:
                     max_concurrency=self._target.concurrency,
                 )
         except StorageError as error:
+            if source.raised is None and self._changes_client(client, error):
+                if source.rewind():
+                    return self._upload(self._client, key, source)
+                error.restartable = True
             if not source.begun:
                 raise
             return error
         return _sent(key, source.size, result)
+
+    def _changes_client(self, refused: ObjectStore, error: StorageError) -> bool:
+        """Whether another client avoids the refusal. It writes from now on."""
+        other = self._place.other_client(error) if self._place.other_client else None
+        if other is None or other is refused:
+            return False
+        self._client = self._small.client = other
+        return True
 
     def _after_failure(self, key: str, source: ChunkSource, error: StorageError) -> Stored:
         """Return the object if only the answer to the completion was lost. Otherwise raise the error."""
@@ -169,7 +180,7 @@ class CloudStore:
         doubtful = source.ended and (error.transient or error.retries)
         if doubtful and (arrived := find_arrived(self, key, source.size, source.crc)):
             return arrived
-        error.restartable = error.transient and error.retries < self._target.max_retries
+        error.restartable |= error.transient and error.retries < self._target.max_retries
         raise error
 
     def create(self, key: str, body: bytes) -> Stored:
@@ -181,19 +192,24 @@ class CloudStore:
         return self._write(self._check(stored.key), body, lambda: self._small.replace(stored, body))
 
     def _write(self, key: str, body: bytes, write: Callable[[], PutResult]) -> Stored:
-        begun = datetime.now(UTC)
-        return self._finished(write_once(self, key, body, lambda: _sent(key, len(body), write())), begun)
+        begun, client = datetime.now(UTC), self._client
+        send = partial(write_once, self, key, body, lambda: _sent(key, len(body), write()))
+        try:
+            stored = send()
+        except StorageError as error:
+            if not self._changes_client(client, error):
+                raise
+            stored = send()
+        return self._finished(stored, begun)
 
     def _finished(self, stored: Stored, begun: datetime) -> Stored:
         """Verify and lock a new object, if configured. Delete it if that fails."""
         try:
-            if self._confirm is not None:
-                self._confirm(stored)
-            return (
-                stored
-                if self._lock is None
-                else replace(stored, locked_until=self._lock(stored, self._target.locked_until(begun)))
-            )
+            if self._place.confirm is not None:
+                self._place.confirm(stored)
+            if self._place.lock is None:
+                return stored
+            return replace(stored, locked_until=self._place.lock(stored, self._target.locked_until(begun)))
         except StorageError:
             with suppress(StorageError):
                 self.delete_if_unchanged(stored)
@@ -243,7 +259,7 @@ class CloudStore:
                 if meta["path"] > after:  # some stores ignore the offset
                     yield _stored(meta)
         # Stores list in the order of keys, so the last key shows which objects were yielded already.
-        rest = list_pages(partial(self._list_page, folder), self._translator.named("list", folder))
+        rest = list_pages(partial(self._place.list_page, folder), self._translator.named("list", folder))
         yield from (stored for stored in rest if stored.key > last)
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
@@ -253,10 +269,15 @@ class CloudStore:
 
     def exempt(self, key: str, until: datetime | None) -> bool:
         """By a tag or a hold."""
-        return self._exempt(self._check(key), until)
+        return self._place.exempt(self._check(key), until)
 
     def delete(self, key: str) -> None:
-        """One request. Only some stores report a missing object."""
+        """One request, after a look at a backup's lock. Only some stores report a missing object."""
+        if key.endswith(SNAPSHOT_SUFFIX):
+            self._place.check_free(self._check(key))
+        self._delete(key)
+
+    def _delete(self, key: str) -> None:
         with suppress(ObjectNotFoundError):
             self._small.ask("delete", self._check(key), lambda: obstore.delete(self._client, key))
 
@@ -270,7 +291,7 @@ class CloudStore:
             if None not in (stored.etag, there.etag) and stored.etag != there.etag:
                 doing = f"delete {self._location}/{stored.key}"
                 raise ObjectChangedError(doing, "it was replaced meanwhile")
-            self._delete_exactly(there)
+            self._place.delete_exactly(replace(there, locked_until=stored.locked_until))
         except ObjectNotFoundError:
             return
 
@@ -278,47 +299,34 @@ class CloudStore:
         """Use bulk deletes where the store supports them, concurrent deletes elsewhere."""
         for key in keys:
             self._check(key)
-        if self._delete_many is not None:
-            return self._delete_many(keys, self.delete)
+        if self._place.delete_many is not None:
+            return self._place.delete_many(keys, self._delete)
         # Only loaded to delete many objects.
         from bao_backup.adapters.storage.object_store.delete_many import delete_each  # noqa: PLC0415
 
-        return delete_each(self.delete, keys)
+        return delete_each(self._delete, keys)
 
     def sweep(self, prefix: str, dead_after: float = DEAD_AFTER) -> int:
         """Abort abandoned uploads."""
         folder = check_prefix(prefix)
         with self._translator.doing("sweep", folder):
-            return self._sweep(folder, dead_after)
+            return self._place.sweep(folder, dead_after)
+
+    def now(self, prefix: str) -> datetime | None:
+        """One request, where a store can be full."""
+        return self._place.now(check_prefix(prefix))
 
     def describe(self) -> StoreFacts:
         """Ask with one or a few requests."""
-        return self._describe()
+        return self._place.describe()
 
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:
-        reading, doing = ObjectReading(key, etag), self._translator.named("read", key)
-        tries = 0
-        while not reading.done:
-            before = reading.offset
-            try:
-                chunks = self._small.ask("read", key, partial(reading.open, self._client, doing))
-                while True:
-                    with self._translator.doing("read", key):
-                        chunk = next(chunks, None)
-                    if chunk is None:
-                        break
-                    reading.offset += len(chunk)
-                    yield chunk
-                reading.check_end(doing)
-            except ObjectArchivedError as error:
-                if self._tiers is None:
-                    raise
-                raise with_thaw_command(self._tiers, key, error) from error
-            except StorageError as error:
-                tries = 1 if reading.offset > before else tries + 1
-                if not (error.transient and reading.etag) or tries >= READ_TRIES:
-                    raise
-                time.sleep(self._target.first_retry_pause * 2**tries)
+        try:
+            yield from ObjectReading(key, etag).chunks(self._small, self._translator, self._target)
+        except ObjectArchivedError as error:
+            if self._tiers is None:
+                raise
+            raise with_thaw_command(self._tiers, key, error) from error
 
 
 def _stored(meta: ObjectMeta) -> Stored:

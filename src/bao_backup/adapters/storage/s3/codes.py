@@ -20,11 +20,16 @@ from bao_backup.core.errors.storage import (
     StorageUnavailableError,
 )
 
+
+class ChecksumRequiredError(StorageError):
+    """The bucket locks new objects, and so refuses a write without a checksum."""
+
+
 _OPTIONS = "correct spec.backup.target.s3"
 _CHECKSUM = SignMeaning(
-    StorageError,
+    ChecksumRequiredError,
     "the bucket locks its objects, and accepts none without a checksum",
-    "set spec.backup.target.s3.checksum to SHA256, or configure objectLock, which does so",
+    "set spec.backup.target.s3.checksum to SHA256, and let no proxy remove the checksum's header",
 )
 _ACCESS_KEY = SignMeaning(
     StorageLoginError, "the store does not know the access key", "correct it, or create another"

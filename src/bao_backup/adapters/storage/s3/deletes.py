@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Sequence
+from functools import partial
 from xml.etree import ElementTree as ET
 from xml.sax.saxutils import escape
 
@@ -17,10 +18,12 @@ from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.delete_many import delete_each
 from bao_backup.adapters.storage.s3.codes import STORE
-from bao_backup.adapters.storage.s3.locks import Locks, expects_locks
+from bao_backup.adapters.storage.s3.locks import Locks, refuse_locked
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
+from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
+from bao_backup.core.storage.objects import Stored
 
 #: The largest number of keys in one request.
 MOST = 1000
@@ -33,20 +36,39 @@ _NOT_TAKEN = (StorageDeniedError, ObjectNotFoundError)
 class Deletes:
     """Deletes objects of one bucket."""
 
-    def __init__(self, requests: S3Requests, target: Target, translator: Translator) -> None:
+    def __init__(self, requests: S3Requests, target: Target, translator: Translator, locks: Locks) -> None:
+        self._locks = locks
         self._requests = requests
         self._target = target
         self._translator = translator
 
     def delete(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
         """Delete the objects, by `one` where bulk deletes fail. Return those that may remain, and why."""
-        failed: dict[str, StorageError] = {}
-        if expects_locks(self._target):
-            failed = delete_each(Locks(self._requests, self._target).check_free, keys)
+        try:
+            failed = (
+                delete_each(self._locks.check_free, keys) if keys and self._locks.may_lock(keys[0]) else {}
+            )
+        except StorageError as error:
+            return dict.fromkeys(keys, error)
         free = [key for key in keys if key not in failed]
         for start in range(0, len(free), MOST):
             failed |= self._delete_page(free[start : start + MOST], one)
         return failed
+
+    def delete_exactly(self, stored: Stored) -> None:
+        """Source: Amazon S3 User Guide, "How to perform conditional deletes"."""
+        key, timeout = stored.key, self._target.request_timeout_seconds
+        if key.endswith(SNAPSHOT_SUFFIX) and (stored.version or self._locks.expected):
+            refuse_locked(self._requests.named("delete", key), stored.locked_until)
+            self._locks.check_free(key)
+        send = partial(self._requests.send, "delete", "DELETE", key, {}, timeout=timeout)
+
+        def attempt() -> None:
+            answer = send(headers={"if-match": stored.etag} if stored.etag else {})
+            # Some stores do not support the condition. The caller has just looked at the object.
+            self._requests.parsed(send() if answer.status == 501 else answer, "delete", key)
+
+        call_with_retries(attempt, self._target)
 
     def _delete_page(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
         if len(keys) == 1:

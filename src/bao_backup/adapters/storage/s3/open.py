@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import ssl
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
@@ -26,9 +28,9 @@ from bao_backup.adapters.storage.http.connection import (
 )
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE, ListingPage, page_query, read_page
-from bao_backup.adapters.storage.object_store.store import CloudStore, DeleteMany, ObjectStoreHandle
+from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
 from bao_backup.adapters.storage.s3.addresses import STS_ENDPOINT, bucket_url
-from bao_backup.adapters.storage.s3.codes import STORE
+from bao_backup.adapters.storage.s3.codes import STORE, ChecksumRequiredError
 from bao_backup.adapters.storage.s3.endpoints import amazon_url
 from bao_backup.adapters.storage.s3.identity import (
     Identity,
@@ -44,6 +46,7 @@ from bao_backup.adapters.storage.s3.region import EitherRegion, named_region
 from bao_backup.adapters.storage.s3.requests import Bucket, S3Requests
 from bao_backup.adapters.storage.s3.tiers import S3Tiers
 from bao_backup.adapters.storage.s3.unfinished_uploads import UnfinishedUploads
+from bao_backup.core.bounds import bounded_time
 from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import Target
@@ -57,6 +60,8 @@ from bao_backup.ports import Store
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore.store import S3Config, S3Credential
+
+    from bao_backup.adapters.storage.s3.deletes import Deletes
 
 
 class S3CredentialProvider(CredentialCache[IssuedKeys]):
@@ -141,35 +146,37 @@ def _open_in(region: str, target: Target, credentials: Mapping[str, str], again:
     requests = S3Requests(bucket, keys.keys, translator)
     tiers = S3Tiers(requests, target, region)
     sse = target.s3.sse if target.s3 else None
+    locks = Locks(requests, target)
+    deletes = partial(_deletes, requests, target, translator, locks)
+    with_checksums = cache(lambda: connect(config | {"checksum_algorithm": "SHA256"}))
+
+    def other_client(refusal: StorageError) -> S3Store | None:
+        """Not every store accepts checksums, so they are sent once the bucket demands them."""
+        if not isinstance(refusal, ChecksumRequiredError) or "checksum_algorithm" in config:
+            return None
+        locks.expected = True
+        return with_checksums()
+
     place = ObjectStoreHandle(
         connect(config),
         location,
         translator,
         UnfinishedUploads(requests, target).sweep,
-        partial(_delete_exactly, requests, target),
+        lambda stored: deletes().delete_exactly(stored),
         partial(_list_page, requests, target),
         short_page=partial(_short_page, requests, target),
-        lock=Locks(requests, target).after_upload,
+        lock=locks.after_upload,
         confirm=partial(_confirm_encryption, requests, target, str(sse)) if sse else None,
-        delete_many=_deleting(requests, target, translator),
-        describe=_describing(requests, target, translator),
+        delete_many=lambda keys, one: deletes().delete(keys, one),
+        describe=partial(_describe, requests, target, translator, locks),
+        now=partial(_now, requests, target),
         tiers=tiers,
         exempt=tiers.exempt,
         upload_client=partial(cheaper_client, requests, config, connect) if verified else None,
+        other_client=other_client,
+        check_free=locks.check_free,
     )
     return CloudStore(place, target)
-
-
-def _delete_exactly(requests: S3Requests, target: Target, stored: Stored) -> None:
-    """Source: Amazon S3 User Guide, "How to perform conditional deletes"."""
-    send = partial(requests.send, "delete", "DELETE", stored.key, {}, timeout=target.request_timeout_seconds)
-
-    def attempt() -> None:
-        answer = send(headers={"if-match": stored.etag} if stored.etag else {})
-        # Some stores do not support the condition. The caller has just looked at the object.
-        requests.parsed(send() if answer.status == 501 else answer, "delete", stored.key)
-
-    call_with_retries(attempt, target)
 
 
 def _list_page(requests: S3Requests, target: Target, folder: str, token: str) -> ListingPage:
@@ -186,26 +193,27 @@ def _short_page(requests: S3Requests, target: Target, folder: str, after: str) -
     return read_page(requests.ask("list", "GET", "", query, timeout=target.request_timeout_seconds))
 
 
-def _deleting(requests: S3Requests, target: Target, translator: Translator) -> DeleteMany:
-    """The function that deletes many objects. Its module is loaded at the first call."""
+def _now(requests: S3Requests, target: Target, folder: str) -> datetime | None:
+    """The header `Date` of a short listing."""
+    query, timeout = page_query(folder, "") | {"max-keys": "1"}, target.request_timeout_seconds
+    answer = call_with_retries(lambda: requests.send("list", "GET", "", query, timeout=timeout), target)
+    try:
+        return bounded_time(parsedate_to_datetime(answer.headers.get("date", "")).astimezone(UTC))
+    except (ValueError, OverflowError):
+        return None
 
-    def delete(keys: Sequence[str], one: Callable[[str], None]) -> Mapping[str, StorageError]:
-        from bao_backup.adapters.storage.s3.deletes import Deletes  # noqa: PLC0415
 
-        return Deletes(requests, target, translator).delete(keys, one)
+def _deletes(requests: S3Requests, target: Target, translator: Translator, locks: Locks) -> Deletes:
+    from bao_backup.adapters.storage.s3.deletes import Deletes  # noqa: PLC0415 - most runs delete nothing
 
-    return delete
+    return Deletes(requests, target, translator, locks)
 
 
-def _describing(requests: S3Requests, target: Target, translator: Translator) -> Callable[[], StoreFacts]:
-    """The function that reads the bucket's facts. Its module is loaded at the first call."""
+def _describe(requests: S3Requests, target: Target, translator: Translator, locks: Locks) -> StoreFacts:
+    from bao_backup.adapters.storage.s3.facts import BucketFacts  # noqa: PLC0415 - runs do not ask
 
-    def describe() -> StoreFacts:
-        from bao_backup.adapters.storage.s3.facts import BucketFacts  # noqa: PLC0415
-
-        return BucketFacts(requests, target, translator).ask()
-
-    return describe
+    facts = BucketFacts(requests, target, translator).ask()
+    return replace(facts, locks_expected=locks.expected, locks_unreadable=locks.unreadable)
 
 
 def _fetching(

@@ -24,6 +24,7 @@ from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     StorageDeniedError,
     StorageError,
+    StorageFullError,
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.flows.catalog.attestations import attest, read_statement
@@ -48,8 +49,8 @@ def release(
 ) -> str:
     """Record who ends the backup's marks of this kind and why, and delete them.
 
-    Returns a warning if the store refuses the record: who may only delete can still end a hold.
-    Raises StorageError.
+    Returns a warning if the store refuses the record: who may only delete can still end a hold, and a hold
+    must not keep a full disk full. Raises StorageError.
     """
     marks = []
     for name in named_statements(backup.attestations, {RELEASES[kind]}):
@@ -64,7 +65,7 @@ def release(
     warning = ""
     try:
         _record(store, backup, kind, released, signing_key)
-    except StorageDeniedError as error:
+    except (StorageDeniedError, StorageFullError) as error:
         warning = f"no report will show this, and no copy will repeat it: it was not recorded: {error.why}"
     for mark in marks:
         if kind is AttestationKind.ACCEPTED:

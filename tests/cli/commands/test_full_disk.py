@@ -1,0 +1,41 @@
+"""Freeing space needs no space: on a real file system without a free block, or without a free inode."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+from tests.cli.world import TIMEOUT, plain_environment
+
+pytestmark = pytest.mark.servers  # a process, with mounts of its own
+
+#: Copies the target $1 into a small file system, fills that, and runs each further argument as a command.
+SCRIPT = """
+mkdir full; mount -t tmpfs -o size=256k,nr_inodes=32 none full; cp -a "$1"/. full; python=$2; what=$3; shift 3
+if [ "$what" = blocks ]; then cat /dev/zero > full/other || :
+else for each in $(seq 32); do touch "full/$each" || break; done; fi 2>/dev/null
+if { echo more > full/more; } 2>/dev/null; then exit 99; fi
+for line in "$@"; do "$python" -m bao_backup $line --target "file://$PWD/full"; done
+"""
+
+
+@pytest.mark.parametrize("what", ["blocks", "inodes"])
+def test_unpin_and_prune_by_age(command, world, what):
+    """A pin ends without its record, and the store's clock is read without a probe."""
+    keys = [world.add(day) for day in range(3)]
+    assert command("pin", keys[0]).code == 0
+    lines = (f"unpin {keys[0]}", "prune --max-age 1h --output json")
+    own = ("unshare", "--map-root-user", "--mount", "sh", "-ec", SCRIPT, "sh")
+    done = subprocess.run(
+        [*own, str(world.target), sys.executable, what, *lines],
+        env=plain_environment(),
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr
+    assert "it was not recorded: no space left" in done.stderr
+    assert json.loads(done.stdout[done.stdout.index("{") :])["outcome"]["dropped"] == keys[:2]
