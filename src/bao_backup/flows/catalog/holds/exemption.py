@@ -34,7 +34,7 @@ def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: dat
     except StorageError as error:
         known, unread = (), error.why
     if isinstance(known, UnknownFact):
-        known, unread = (), _UNREAD[known]
+        unread, known = _UNREAD[known], ()
     rules = [each for each in known if expires(each, backup, until)]
     if not (rules or unread or EXPIRY_TAG in target.tags):
         return ""
