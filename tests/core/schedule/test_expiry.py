@@ -16,7 +16,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.expiry import Credential, Expiry, after_run, expiry_of, is_due, warn_from
 from bao_backup.core.storage.providers import Provider
-from bao_backup.core.x509 import validities
+from bao_backup.net.tls import validities
 
 END = datetime(2027, 3, 10, 12, tzinfo=UTC)
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
@@ -74,18 +74,21 @@ def test_the_year_9999_is_no_end():
 
 @pytest.mark.parametrize("days", [2, 365 * 60], ids=["UTCTime", "GeneralizedTime"])
 def test_the_period_of_a_certificate(tmp_path, days):
-    """It agrees with `cryptography`, and damaged bytes raise nothing."""
+    """Each of a text is found, and damaged bytes raise nothing."""
     pem = Authority(tmp_path, days=days).ca_file.read_text()
     real = x509.load_pem_x509_certificate(pem.encode())
     assert (
         validities(f"a comment\n{pem}{pem}") == ((real.not_valid_before_utc, real.not_valid_after_utc),) * 2
     )
+    trusted = pem.replace("CERTIFICATE", "TRUSTED CERTIFICATE")
+    assert validities(trusted) == validities(pem)
     first, *body, last = pem.splitlines()
     dice = random.Random(days)
     for _ in range(300):
         der = bytearray(b64decode("".join(body)))
         der[dice.randrange(120)] = dice.randrange(256)
         assert len(validities(f"{first}\n{b64encode(der[: dice.randrange(500)]).decode()}\n{last}")) <= 1
+        assert len(validities(f"{first}\n{b64encode(der).decode()}\n{last}\n{pem}")) >= 1
 
 
 @pytest.mark.parametrize(

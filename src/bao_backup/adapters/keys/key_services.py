@@ -13,6 +13,8 @@ import os
 import re
 from base64 import urlsafe_b64decode
 from collections.abc import Callable
+from contextlib import AbstractContextManager
+from functools import partial
 from types import ModuleType
 from typing import Any
 
@@ -20,6 +22,7 @@ from bao_backup.core.barrier.seal_key import Unwrap
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import ExtraMissingError, KeyServiceError
 from bao_backup.core.snapshot.seal_blob import SealBlob
+from bao_backup.net.proxy import proxy_for
 
 #: What AWS answers when the data key is not encrypted with a key that it finds.
 _WRONG_KEY = {"InvalidCiphertextException", "IncorrectKeyException"}
@@ -44,7 +47,10 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
         # boto3 reads only AWS_DEFAULT_REGION. AWS's other tools prefer this variable.
         region = arn[1] if arn else os.environ.get("AWS_REGION", "").strip() or None
         try:
-            client = boto3.client("kms", region_name=region, endpoint_url=endpoint or None)
+            create = partial(boto3.client, "kms", region_name=region, endpoint_url=endpoint or None)
+            proxy = proxy_for(create().meta.endpoint_url)
+            proxies = dict.fromkeys(("http", "https"), proxy.url) if proxy else {}
+            client = create(config=_load("botocore.config", "aws").Config(proxies=proxies))
             key: bytes = client.decrypt(KeyId=key_id, CiphertextBlob=blob.wrapped_key)["Plaintext"]
         except errors.ClientError as error:
             code = str(error.response.get("Error", {}).get("Code", ""))
@@ -73,8 +79,9 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
         doing = f"decrypt with the Google Cloud KMS key {name}"
         options = {"api_endpoint": endpoint} if endpoint else None
         try:
-            client = kms.KeyManagementServiceClient(transport="rest", client_options=options)
-            key: bytes = client.decrypt(request={"name": name, "ciphertext": blob.wrapped_key}).plaintext
+            with _guarded():
+                client = kms.KeyManagementServiceClient(transport="rest", client_options=options)
+                key: bytes = client.decrypt(request={"name": name, "ciphertext": blob.wrapped_key}).plaintext
         except errors.BadRequest as error:
             # The REST transport has one type for both statuses.
             if _google_status(error.response) != "FAILED_PRECONDITION":
@@ -120,6 +127,7 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
         version = f"{named[1]}/{blob.key_id}"
         try:
             with (
+                _guarded(),
                 identity.DefaultAzureCredential() as credential,
                 crypto.CryptographyClient(version, credential, **_AZURE_LIMITS) as client,
             ):
@@ -142,6 +150,12 @@ def _decode_azure_key(stored: bytes) -> bytes:
     if not _BASE64_URL.fullmatch(stored):
         return stored
     return urlsafe_b64decode(stored + b"=" * (-len(stored) % 4))
+
+
+def _guarded() -> AbstractContextManager[object]:
+    from bao_backup.net.libraries import guarded  # noqa: PLC0415 - it loads requests
+
+    return guarded(_AZURE_LIMITS["read_timeout"])
 
 
 def _load(module: str, extra: str) -> ModuleType:

@@ -9,7 +9,6 @@ import http.client
 import ssl
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -17,10 +16,12 @@ from msgspec.structs import replace
 from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import ServerConnection
 from bao_backup.adapters.openbao.refusals import is_unknown_token
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.schedule.expiry import Credential, Expiry, Lifetimes, expiry_of
 from bao_backup.core.server.login import ALLOW_LOOKUP, END_UNKNOWN
-from bao_backup.core.x509 import validities
+from bao_backup.net.tls import validities, validities_of_chain
+from bao_backup.user_input import read_text
 
 
 class TokenLifetime:
@@ -78,9 +79,7 @@ def expiries_of_chain(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:
     """The ends of the server's certificate and of its CAs. Other CAs of a bundle do not matter."""
     if connection.context.verify_mode == ssl.CERT_NONE:
         return ()
-    # SSLSocket offers the chain only from Python 3.13 on; the object below it since 3.10.
-    chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]  # noqa: SLF001
-    found = validities("".join(certificate.public_bytes() for certificate in chain))
+    found = validities_of_chain(connection)
     if not found:
         return ()
     own, *authorities = found
@@ -91,8 +90,8 @@ def expiries_of_chain(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:
 def expiry_of_client(file: str) -> tuple[Expiry, ...]:
     """The end of the client certificate in this file, or of a CA that follows it there."""
     try:
-        text = Path(file).read_text(encoding="ascii", errors="ignore") if file else ""
-    except OSError:
+        text = read_text(file, f"read the client certificate {file}") if file else ""
+    except ConfigurationError:
         return ()  # a connection has reported it, or it is being replaced
     first = min(validities(text), key=lambda each: each.end, default=None)
     return expiry_of(Credential.CLIENT_CERTIFICATE, first.end, first.start) if first else ()

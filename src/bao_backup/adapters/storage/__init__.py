@@ -16,7 +16,7 @@ from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
 from bao_backup.core.storage.credential_files import NAMES_ENDPOINT
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.core.x509 import validities
+from bao_backup.net.tls import validities
 from bao_backup.ports import Store
 
 __all__ = ["expiries_of_credentials", "load_adapter", "login_in_words", "open_store"]

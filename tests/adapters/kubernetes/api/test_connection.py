@@ -13,7 +13,8 @@ from kubernetes_asyncio.client import Configuration
 from tests.adapters.kubernetes.api.in_memory import served
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, KubernetesApi
-from bao_backup.adapters.kubernetes.api.connection import api_audiences, connect, open_client, proxy_for
+from bao_backup.adapters.kubernetes.api.connection import _proxy, api_audiences, connect, open_client
+from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Environment -> URL -> its proxy.
 PROXIES: list[tuple[dict[str, str], str, str | None]] = [
@@ -24,6 +25,9 @@ PROXIES: list[tuple[dict[str, str], str, str | None]] = [
     ({"HTTPS_PROXY": "http://proxy.example:3128", "NO_PROXY": "api.example"}, "https://api.example:1", None),
     ({"HTTPS_PROXY": "http://proxy.example:3128", "NO_PROXY": "*"}, "https://10.96.0.1:443", None),
     ({"HTTPS_PROXY": "http://proxy.example:3128"}, "", None),
+    ({"HTTPS_PROXY": "http://proxy.example:3128", "NO_PROXY": "10.0.0.0/8"}, "https://10.96.0.1:443", None),
+    ({"HTTPS_PROXY": "proxy.example:3128"}, "https://api.example", "http://proxy.example:3128"),
+    ({"ALL_PROXY": "socks5://proxy.example"}, "https://api.example", None),
 ]
 
 
@@ -41,7 +45,15 @@ def test_the_environment_names_the_proxy(
     """By the variables that everybody reads, but not for hosts that are excepted."""
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    assert proxy_for(url) == proxy
+    assert _proxy(url, None) == proxy
+
+
+@pytest.mark.parametrize("url", ["socks5://me:secret@proxy", "http://me:secret@proxy:port"])
+def test_a_proxy_that_cannot_be_used(url):
+    """It gets no request, and the error has no password."""
+    with pytest.raises(ConfigurationError, match="of the kubeconfig") as raised:
+        _proxy("https://api.example", url)
+    assert "secret" not in raised.value.message
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,6 @@ import json
 import os
 from base64 import urlsafe_b64decode
 from pathlib import Path
-from urllib.parse import urlsplit
-from urllib.request import getproxies, proxy_bypass
 
 import yaml
 from aiohttp import ClientSession
@@ -17,6 +15,7 @@ from kubernetes_asyncio.config import ConfigException, load_incluster_config
 from bao_backup.adapters.kubernetes.api.kubeconfigs import existing_files, load_files, usual_kubeconfig
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.net.proxy import proxy_for, read_proxy
 
 #: Set in every pod.
 IN_POD = "KUBERNETES_SERVICE_HOST"
@@ -52,7 +51,7 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     found.connection_pool_maxsize = (
         0  # no limit: each watch holds a connection, and callers bound their calls
     )
-    found.proxy = found.proxy or proxy_for(str(found.host))
+    found.proxy = _proxy(str(found.host), found.proxy)
     return found
 
 
@@ -77,12 +76,14 @@ def open_client(configuration: Configuration) -> ApiClient:
     return client
 
 
-def proxy_for(url: str) -> str | None:
-    """The proxy for the URL from the environment (HTTPS_PROXY, NO_PROXY and similar variables), if any."""
-    parts = urlsplit(url)
-    if not parts.hostname or proxy_bypass(parts.hostname):
-        return None
-    return getproxies().get(parts.scheme)
+def _proxy(url: str, of_kubeconfig: str | None) -> str | None:
+    """The URL of the proxy. As for kubectl, NO_PROXY does not apply to that of a kubeconfig."""
+    proxy = read_proxy("the kubeconfig", of_kubeconfig) if of_kubeconfig else proxy_for(url, all_proxy=False)
+    if proxy and proxy.socks:  # the library would speak HTTP to it
+        why = "the Kubernetes client cannot use a SOCKS proxy"
+        hint = "use an HTTP proxy, or add the API server to NO_PROXY"
+        raise ConfigurationError(f"use the proxy {proxy} of {proxy.source}", why, hint=hint)
+    return proxy.url if proxy else None
 
 
 def own_namespace() -> str:
