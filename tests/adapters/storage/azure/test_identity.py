@@ -10,6 +10,7 @@ from tests.adapters.storage.targets import target_with
 from bao_backup.adapters.storage.azure.identity import (
     AUTHORITY,
     AccountKey,
+    ClientCertificate,
     ClientSecret,
     FederatedToken,
     Identity,
@@ -31,6 +32,8 @@ POD = {
     "AZURE_FEDERATED_TOKEN_FILE": "/token",
     "AZURE_AUTHORITY_HOST": "https://login.example/",
 }
+APPLICATION = ("https://login.example", "tenant", "client")
+CERTIFICATE = {"AZURE_CLIENT_CERTIFICATE_PATH": "/app.pem"}
 IMDS = "http://169.254.169.254/metadata/identity/oauth2/token"
 
 
@@ -63,6 +66,10 @@ def chosen(
         ({}, {**POD, "AZURE_STORAGE_KEY": KEY}, AccountKey(KEY)),
         ({}, {"AZURE_STORAGE_SAS_TOKEN": SAS}, SharedAccess(SAS)),
         ({"sasToken": SAS}, {"AZURE_STORAGE_KEY": KEY}, SharedAccess(SAS)),
+        ({}, {**POD, "AZURE_AUTHORITY_HOST": "login.example"}, FederatedToken(*APPLICATION, "/token")),
+        ({}, POD | CERTIFICATE, ClientCertificate(*APPLICATION, "/app.pem", "", with_chain=False)),
+        ({"clientSecret": "hush"}, POD | CERTIFICATE, ClientSecret(*APPLICATION, "hush")),
+        ({}, CERTIFICATE, ManagedIdentity(IMDS, "", "")),
         ({}, {}, ManagedIdentity(IMDS, "", "")),
         ({}, {"AZURE_CLIENT_ID": "c"}, ManagedIdentity(IMDS, "c", "")),
         (

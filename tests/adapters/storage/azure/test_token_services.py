@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import os
 import time
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
+import jwt
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
+from cryptography.hazmat.primitives.serialization import pkcs12
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HANG_UP, HttpResponse
 from tests.harness.storage.azure_identities import (
@@ -31,6 +38,7 @@ from bao_backup.adapters.storage.azure.identity import (
 )
 from bao_backup.adapters.storage.azure.token_services import fetch
 from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.user_login import telling
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -40,6 +48,7 @@ from bao_backup.core.errors.storage import (
     StorageUnreachableError,
     StorageUntrustedError,
 )
+from bao_backup.core.storage.settings import USER_LOGIN
 
 Fetched = ClientSecret | FederatedToken | ManagedIdentity
 GIVEN = token()
@@ -208,3 +217,77 @@ def test_not_there(asking: RequestContext, tmp_path: Path) -> None:
     with Entra(stranger.server_context("entra")) as service:
         failure(ClientSecret(service.url, TENANT, CLIENT, SECRET), asking, StorageUntrustedError)
         assert service.asked == []
+
+
+@pytest.mark.parametrize("form", ["pem", "pkcs12"])
+def test_a_certificate(form, trusted, asking, tmp_path):
+    """Its key signs the request. The authority is named without a scheme."""
+    key, name = rsa.generate_private_key(65537, 2048), x509.Name.from_rfc4514_string("CN=app")
+    period = datetime(2026, 1, 1, tzinfo=UTC), datetime(2099, 1, 1, tzinfo=UTC)
+    certificate = x509.CertificateBuilder(name, name, key.public_key(), 1, *period).sign(key, hashes.SHA256())
+    locked, pem, file = (
+        serialization.BestAvailableEncryption(b"hush"),
+        serialization.Encoding.PEM,
+        tmp_path / "app",
+    )
+    if form == "pem":
+        file.write_bytes(
+            key.private_bytes(pem, serialization.PrivateFormat.PKCS8, locked) + certificate.public_bytes(pem)
+        )
+    else:
+        file.write_bytes(pkcs12.serialize_key_and_certificates(None, key, certificate, None, locked))
+
+    def trusts(assertion):
+        checks = {"verify_aud": False, "verify_iat": False}
+        return jwt.decode(assertion, key.public_key(), ["RS256", "PS256"], checks)["sub"] == CLIENT
+
+    with Entra(trusted.server_context("entra"), trusts, lambda: GIVEN) as entra:
+        variables = {
+            "AZURE_AUTHORITY_HOST": entra.url.removeprefix("https://"),
+            "AZURE_CLIENT_CERTIFICATE_PATH": str(file),
+            "AZURE_CLIENT_CERTIFICATE_PASSWORD": "hush",
+        }
+        identity = ambient_identity({"clientId": CLIENT, "tenantId": TENANT}, variables, "open it")
+        assert fetch(identity, asking).access == Bearer(GIVEN)
+        assert (
+            "AZURE_CLIENT_CERTIFICATE_PASSWORD"
+            in failure(identity._replace(password="hush2"), asking, StorageLoginError).hint
+        )
+        file.unlink()
+        assert str(file) in failure(identity, asking, StorageLoginError).doing
+
+
+@pytest.mark.parametrize(
+    ("az", "named", "of_machine", "used", "told"),
+    [
+        ("valid", "", "", "az", ["the login of az"]),
+        ("valid", CLIENT, CLIENT, "machine", []),
+        ("valid", CLIENT, "another", "az", ["the login of az"]),
+        ("expired", CLIENT, CLIENT, "machine", []),
+        ("expired", "", "", "machine", ["the login of az", "the managed identity"]),
+        ("expired", "", "another", None, ["the login of az"]),
+        ("logged out", "", "", "machine", []),
+    ],
+)
+def test_a_login_of_az_and_a_managed_identity(
+    az, named, of_machine, used, told, asking, tmp_path, monkeypatch
+):
+    """A named identity comes first, and each stands in for the other. The library runs the program `az`."""
+    given = json.dumps({"accessToken": "az", "expires_on": 4102444800, "expiresOn": "2100-01-01 00:00:00"})
+    script = f"echo '{given}'" if az == "valid" else "echo 'AADSTS700082: hush has expired' >&2; exit 1"
+    (tmp_path / "az").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "az").chmod(0o755)
+    accounts = [] if az == "logged out" else [{"id": "1"}]
+    (tmp_path / "azureProfile.json").write_text(json.dumps({"subscriptions": accounts}), "utf-8-sig")
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    heard = []
+    with Machine(issue=lambda _: "machine", client=of_machine) as machine, telling(heard.append):
+        monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
+        variables = {**os.environ, "AZURE_CONFIG_DIR": str(tmp_path), USER_LOGIN: "true"}
+        identity = ambient_identity({"clientId": named}, variables, "open it")
+        if used:
+            granted = fetch(identity, asking)
+            assert (granted.access.token, bool(granted.machine)) == (used, used == "machine")
+        else:
+            assert "az login" in failure(identity, asking, StorageLoginError).hint
+    assert [each.partition(",")[0] for each in heard] == told

@@ -15,8 +15,6 @@ from tests.harness import build
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.s3_servers import S3Server
 
-from bao_backup.adapters.storage.azure import identity as azure_identity
-from bao_backup.adapters.storage.azure import token_services as azure_services
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs import identity as gcs_identity
@@ -106,22 +104,3 @@ def of_gcloud(folder: Path, login: dict[str, object]) -> gcs_identity.Identity:
     """The identity of a person with this login."""
     (folder / "application_default_credentials.json").write_text(json.dumps(login))
     return gcs_identity.choose_identity({}, {"CLOUDSDK_CONFIG": str(folder), USER_LOGIN: "true"}, "open it")
-
-
-def test_a_login_of_az(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The library asks the program `az`, which has the login. After `az logout` the machine counts again."""
-    token = json.dumps(
-        {"accessToken": "of-a-person", "expires_on": 4102444800, "expiresOn": "2100-01-01 00:00:00"}
-    )
-    program = tmp_path / "az"
-    program.write_text(f"#!/bin/sh\necho '{token}'\n")
-    program.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    variables = {**os.environ, "AZURE_CONFIG_DIR": str(tmp_path), USER_LOGIN: "true"}
-
-    def with_accounts(*accounts: object) -> azure_identity.Identity:
-        (tmp_path / "azureProfile.json").write_text(json.dumps({"subscriptions": accounts}), "utf-8-sig")
-        return azure_identity.ambient_identity({}, variables, "open it")
-
-    assert with_accounts().in_words == "the managed identity"
-    assert azure_services.fetch(with_accounts({"id": "1"}), ASKING).access.token == "of-a-person"

@@ -29,7 +29,7 @@ from tests.harness.storage.gcs_identities import (
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.credentials.transport import NEARBY
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.gcs.external_account import FileToken
+from bao_backup.adapters.storage.gcs.external_account import CredentialSource
 from bao_backup.adapters.storage.gcs.identity import (
     ExternalAccount,
     Identity,
@@ -163,10 +163,11 @@ def test_a_key_that_is_not_the_whole_file(text: str) -> None:
 @pytest.mark.parametrize("account", [False, True])
 def test_external_account(account: bool) -> None:
     """The configuration of workload identity federation, with and without a service account."""
-    impersonation = STS + IMPERSONATION if account else ""
-    assert chosen(external_account(STS, "/token", account=account)) == ExternalAccount(
-        f"{STS}/v1/token", AUDIENCE, SUBJECT_TYPE, FileToken("/token"), impersonation
-    )
+    info = {"token_url": f"{STS}/v1/token", "audience": AUDIENCE, "subject_token_type": SUBJECT_TYPE}
+    if account:
+        info["service_account_impersonation_url"] = STS + IMPERSONATION
+    found = chosen(external_account(STS, "/token", account=account))
+    assert found == ExternalAccount(info, CredentialSource(file="/token"))
 
 
 @pytest.mark.parametrize(

@@ -35,6 +35,8 @@ class GrantedAccess(NamedTuple):
 
     access: AccountKey | SharedAccess | Bearer
     expires: datetime | None
+    #: The URL of the metadata service, if that of a virtual machine gave it.
+    machine: str = ""
 
     @property
     def secrets(self) -> tuple[str | None, ...]:

@@ -1,16 +1,15 @@
 """Chooses the Azure storage account, its URL, and the identity.
 
 Explicit credentials come first: a key, a shared access signature, a client secret. Then the identity of the
-environment: a federated token (Azure Workload Identity), a managed identity. Sources: Azure Storage
-documentation, "Configure connection strings"; the variables are those of Azure's command line and of its
-library azure-identity.
+environment: a certificate, a federated token (Azure Workload Identity), a managed identity. Sources: Azure
+Storage documentation, "Configure connection strings"; the variables are those of Azure's command line and of
+its library azure-identity.
 """
 
 from __future__ import annotations
 
 import base64
 import binascii
-import json
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -21,13 +20,16 @@ from urllib.parse import parse_qsl
 
 from bao_backup.adapters.storage.credentials.user_login import home_file, is_allowed
 from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
+from bao_backup.core.decoding import LimitError
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
+from bao_backup.user_input import LIST, load_json, read_text
 
 AUTHORITY = "https://login.microsoftonline.com"
 #: Where a machine of Azure gets its identity (Azure Instance Metadata Service).
 MACHINE = "http://169.254.169.254"
+AZ = "the login of az"
 SUFFIX = "core.windows.net"
 REMEDY = (
     "give accountKey, connectionString, sasToken or clientSecret beside it, or a workload identity or"
@@ -40,6 +42,7 @@ VARIABLES = (
 )
 #: Settings that are not secret. They may come from the environment even if the secret does not.
 IDS = ("clientId", "tenantId")
+_CERTIFICATE, _TOKEN_FILE = "AZURE_CLIENT_CERTIFICATE_PATH", "AZURE_FEDERATED_TOKEN_FILE"
 
 
 class AccountKey(NamedTuple):
@@ -89,6 +92,23 @@ class ClientSecret(NamedTuple):
         return f"a secret of the application {self.client}"
 
 
+class ClientCertificate(NamedTuple):
+    """An application with a certificate and its key in this file, which is read again each time."""
+
+    authority: str
+    tenant: str
+    client: str
+    file: str
+    password: str
+    #: Whether to send the whole chain, for an application that trusts a subject and an issuer.
+    with_chain: bool
+
+    @property
+    def in_words(self) -> str:
+        """For people, without the password."""
+        return f"a certificate of the application {self.client}"
+
+
 class FederatedToken(NamedTuple):
     """An application that trusts the issuer of the token in this file, which is read again each time."""
 
@@ -119,18 +139,20 @@ class ManagedIdentity(NamedTuple):
 
 
 class AzLogin(NamedTuple):
-    """The login of a person by `az login`, if `user_login` allows it."""
+    """The login of a person by `az login`, if `user_login` allows it, and the machine's identity."""
 
-    #: The action, for errors.
-    doing: str
+    #: It comes first if it is named by a client id. Each stands in for the other.
+    machine: ManagedIdentity
 
     @property
     def in_words(self) -> str:
         """For people."""
-        return "the login of az"
+        names = (AZ, self.machine.in_words)
+        return ", or else ".join(names[::-1] if self.machine.client else names)
 
 
-Identity = AccountKey | SharedAccess | ClientSecret | FederatedToken | AzLogin | ManagedIdentity
+Application = ClientSecret | ClientCertificate | FederatedToken
+Identity = AccountKey | SharedAccess | Application | AzLogin | ManagedIdentity
 
 
 class StorageAccount(NamedTuple):
@@ -199,8 +221,7 @@ def _explicit(
     if token := given.get("sasToken"):
         found["sasToken"] = SharedAccess(_checked_signature(token, doing))
     if secret := given.get("clientSecret"):
-        tenant, client = _application(given, "clientSecret", doing)
-        found["clientSecret"] = ClientSecret(_authority(environment), tenant, client, secret)
+        found["clientSecret"] = ClientSecret(*_application(given, "clientSecret", environment, doing), secret)
     if parts:
         found["connectionString"] = _of_connection_string(parts, doing)
     if len(found) > 1:
@@ -222,62 +243,56 @@ def _of_connection_string(parts: Mapping[str, str], doing: str) -> AccountKey | 
 
 def ambient_identity(
     given: Mapping[str, str], environment: Mapping[str, str], doing: str
-) -> FederatedToken | AzLogin | ManagedIdentity:
+) -> Application | AzLogin | ManagedIdentity:
     """The identity of the environment. `given` may have clientId and tenantId."""
-    token_file = environment.get("AZURE_FEDERATED_TOKEN_FILE", "").strip()
-    if token_file:
-        tenant, client = _application(given, "AZURE_FEDERATED_TOKEN_FILE", doing)
-        return FederatedToken(_authority(environment), tenant, client, token_file)
+    file = environment.get(_CERTIFICATE, "").strip()
+    if file and all(name in given for name in IDS):
+        password = environment.get("AZURE_CLIENT_CERTIFICATE_PASSWORD", "")
+        with_chain = bool(environment.get("AZURE_CLIENT_SEND_CERTIFICATE_CHAIN"))
+        return ClientCertificate(
+            *_application(given, _CERTIFICATE, environment, doing), file, password, with_chain
+        )
+    if file := environment.get(_TOKEN_FILE, "").strip():
+        return FederatedToken(*_application(given, _TOKEN_FILE, environment, doing), file)
     client = given.get("clientId", "")
     url = environment.get("IDENTITY_ENDPOINT", "").strip()
     header = environment.get("IDENTITY_HEADER", "").strip()
     if url and header:
         split_endpoint(url, "IDENTITY_ENDPOINT")
         return ManagedIdentity(url, client, header)
-    if _has_login(environment):
-        return AzLogin(doing)
-    machine = environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST", "").strip() or MACHINE
-    split_endpoint(machine, "AZURE_POD_IDENTITY_AUTHORITY_HOST")
-    return ManagedIdentity(f"{machine.rstrip('/')}/metadata/identity/oauth2/token", client, "")
+    host = environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST", "").strip() or MACHINE
+    split_endpoint(host, "AZURE_POD_IDENTITY_AUTHORITY_HOST")
+    machine = ManagedIdentity(f"{host.rstrip('/')}/metadata/identity/oauth2/token", client, "")
+    return AzLogin(machine) if is_allowed(environment) and _has_login(environment) else machine
 
 
 def _has_login(environment: Mapping[str, str]) -> bool:
-    """Whether a person has logged in with az, and that login may be used."""
-    if not is_allowed(environment):
-        return False
-    named = environment.get("AZURE_CONFIG_DIR")
-    folder = Path(named) if named else home_file(environment, ".azure")
-    return (
-        _has_account(folder / "azureProfile.json") and which("az", path=environment.get("PATH")) is not None
-    )
-
-
-def _has_account(profile: Path) -> bool:
-    """The file stays after `az logout`, and must not hide the machine's identity then."""
+    """Whether a person has logged in with az. Its file stays after `az logout`, without subscriptions."""
+    folder = environment.get("AZURE_CONFIG_DIR") or home_file(environment, ".azure")
     try:
-        return bool(json.loads(profile.read_bytes()).get("subscriptions"))
-    except (OSError, ValueError, AttributeError):
+        accounts = load_json(read_text(Path(folder, "azureProfile.json"), AZ, limit=LIST)).get(
+            "subscriptions"
+        )
+    except (ConfigurationError, LimitError, ValueError, AttributeError):
         return False
+    return bool(accounts and which("az", path=environment.get("PATH")))
 
 
-def _application(given: Mapping[str, str], name: str, doing: str) -> tuple[str, str]:
+def _application(
+    given: Mapping[str, str], name: str, environment: Mapping[str, str], doing: str
+) -> tuple[str, str, str]:
+    """The authority, the tenant and the client for the credential with this name."""
     tenant, client = given.get("tenantId", ""), given.get("clientId", "")
     if not tenant or not client:
-        raise ConfigurationError(
-            doing,
-            f"{name} is given without tenantId and clientId",
-            hint="give them beside it, or as AZURE_TENANT_ID and AZURE_CLIENT_ID",
-        )
+        hint = "give them beside it, or as AZURE_TENANT_ID and AZURE_CLIENT_ID"
+        raise ConfigurationError(doing, f"{name} is given without tenantId and clientId", hint=hint)
     if not tenant.replace("-", "").replace(".", "").isalnum():
         raise ConfigurationError(doing, "tenantId is neither an id nor a domain")
-    return tenant, client
-
-
-def _authority(environment: Mapping[str, str]) -> str:
     url = environment.get("AZURE_AUTHORITY_HOST", "").strip() or AUTHORITY
+    url = url if "://" in url else f"https://{url}"
     if split_endpoint(url, "AZURE_AUTHORITY_HOST").scheme != "https":
         raise ConfigurationError("read AZURE_AUTHORITY_HOST", "it must be https: a secret is sent to it")
-    return url.rstrip("/")
+    return url.rstrip("/"), tenant, client
 
 
 def _name(target: Target, parts: Mapping[str, str], environment: Mapping[str, str], doing: str) -> str:

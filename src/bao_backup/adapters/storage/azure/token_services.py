@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
-from io import BytesIO
 from typing import Any, NamedTuple
 
 import requests
-import urllib3
 from azure.core.exceptions import ClientAuthenticationError
 from azure.core.pipeline.transport import RequestsTransport
 from azure.identity import (
     AzureCliCredential,
+    CertificateCredential,
     ClientAssertionCredential,
     ClientSecretCredential,
     ManagedIdentityCredential,
@@ -25,19 +25,24 @@ from requests.adapters import HTTPAdapter
 from bao_backup.adapters.storage.azure.codes import ENTRA, SECRET
 from bao_backup.adapters.storage.azure.credentials import Bearer, GrantedAccess
 from bao_backup.adapters.storage.azure.identity import (
+    AZ,
     REMEDY,
+    Application,
     AzLogin,
+    ClientCertificate,
     ClientSecret,
     FederatedToken,
     ManagedIdentity,
 )
 from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
 from bao_backup.adapters.storage.credentials.transport import Transport, none_found, of_machine
-from bao_backup.adapters.storage.credentials.user_login import using
+from bao_backup.adapters.storage.credentials.user_login import tell, using
 from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.identity import refused
 from bao_backup.adapters.storage.http.request import HttpAnswer
 from bao_backup.core.errors.storage import StorageError, StorageLoginError, StorageUnavailableError
+from bao_backup.net.libraries import respond
+from bao_backup.user_input import read_bytes
 
 #: The scope of the tokens.
 RESOURCE = "https://storage.azure.com/"
@@ -45,6 +50,7 @@ RESOURCE = "https://storage.azure.com/"
 #: answers that Azure calls temporary, 404 and 410 among them.
 MACHINE_PAUSES = (1.0, 2.0, 4.0)
 
+_CERTIFICATE_HINT = "give PEM or PKCS #12 with the RSA key, and check AZURE_CLIENT_CERTIFICATE_PASSWORD"
 _WORD = re.compile(r'"error"\s*:\s*"([a-z_]{1,64})"')
 #: The code at the beginning of Microsoft's `error_description`.
 _NUMBER = re.compile(r"\bAADSTS\d{1,8}\b")
@@ -74,9 +80,7 @@ class _Adapter(HTTPAdapter):
         self._transport = transport
 
     def send(self, request: Any, *_limits: object, **_options: object) -> requests.Response:
-        answer = self._transport.send(request.method, request.url, request.headers, request.body)
-        raw = urllib3.HTTPResponse(BytesIO(answer.body), answer.headers, answer.status, preload_content=False)
-        return self.build_response(request, raw)
+        return respond(self, request, self._transport.send)
 
 
 class _Http(RequestsTransport):  # type: ignore[misc]  # the library exports it lazily
@@ -96,49 +100,75 @@ class _Http(RequestsTransport):  # type: ignore[misc]  # the library exports it 
 
 
 def fetch(
-    identity: ClientSecret | FederatedToken | AzLogin | ManagedIdentity,
-    asking: RequestContext,
-    resource: Resource = STORAGE,
+    identity: Application | AzLogin | ManagedIdentity, asking: RequestContext, resource: Resource = STORAGE
 ) -> GrantedAccess:
     """Get a token for this identity and resource. Raises StorageError if there is none."""
-    match identity:
-        case ClientSecret():
-            asking.translator.hide(identity.secret)
-            # Without the option, it would ask Microsoft's public cloud about any other authority.
-            kind = partial(
-                ClientSecretCredential, client_secret=identity.secret, disable_instance_discovery=True
-            )
-            return _by_application(identity, kind, asking, resource)
-        case FederatedToken():
-            token = read_token(identity.token_file, asking)
-            return _by_application(
-                identity, partial(ClientAssertionCredential, func=lambda: token), asking, resource
-            )
-        case AzLogin():
-            with using(identity.in_words, asking.translator):
-                return _by_az(identity, resource)
-        case ManagedIdentity():
-            return _by_machine(identity, asking, resource)
-
-
-def _by_application(
-    identity: ClientSecret | FederatedToken,
-    kind: Callable[..., Any],
-    asking: RequestContext,
-    resource: Resource,
-) -> GrantedAccess:
+    if isinstance(identity, AzLogin):
+        return _by_az_or_machine(identity.machine, asking, resource)
+    if isinstance(identity, ManagedIdentity):
+        return _by_machine(identity, asking, resource, MACHINE_PAUSES)
     url = f"{identity.authority}/{identity.tenant}/oauth2/v2.0/token"
     transport = Transport(asking, f"{asking.doing} as {identity.client} with {url}")
     # `CredentialCache` retries.
-    create = partial(kind, identity.tenant, identity.client, authority=identity.authority, retry_total=0)
+    create = partial(
+        _credential(identity, asking),
+        identity.tenant,
+        identity.client,
+        authority=identity.authority,
+        retry_total=0,
+    )
     login = partial(_granted, create, transport, resource.scope)
-    return transport.run(login, partial(_refused, transport), "token")
+    hint = _CERTIFICATE_HINT if isinstance(identity, ClientCertificate) else ""
+    return transport.run(login, partial(_refused, transport), "token", hint)
 
 
-def _by_machine(identity: ManagedIdentity, asking: RequestContext, resource: Resource) -> GrantedAccess:
+def _credential(identity: Application, asking: RequestContext) -> Callable[..., Any]:
+    """The library's class for an application. With discovery, it would ask Microsoft's public cloud."""
+    match identity:
+        case ClientSecret():
+            asking.translator.hide(identity.secret)
+            return partial(
+                ClientSecretCredential, client_secret=identity.secret, disable_instance_discovery=True
+            )
+        case FederatedToken():
+            token = read_token(identity.token_file, asking)
+            return partial(ClientAssertionCredential, func=lambda: token)
+        case ClientCertificate():
+            doing = f"{asking.doing} with the certificate in {identity.file}"
+            return partial(
+                CertificateCredential,
+                certificate_data=read_bytes(identity.file, doing, kind=StorageLoginError),
+                password=identity.password or None,
+                send_certificate_chain=identity.with_chain,
+                disable_instance_discovery=True,
+            )
+
+
+def _by_az_or_machine(machine: ManagedIdentity, asking: RequestContext, resource: Resource) -> GrantedAccess:
+    """The token of the first that gives one. The machine is asked once: most that have az are not Azure's."""
+    if machine.client:
+        with suppress(StorageLoginError):
+            return _by_machine(machine, asking, resource, ())
+    try:
+        with using(AZ, asking.translator):
+            return _by_az(f"{asking.doing} with {AZ}", resource)
+    except StorageLoginError as error:
+        try:
+            granted = _by_machine(machine, asking, resource, ())
+        except StorageLoginError:
+            error.hint += "; the machine gives no managed identity either"
+            raise error from None
+    asking.translator.other_login = ""
+    tell(f"{machine.in_words}, because {AZ} gives no token (az login renews it)")
+    return granted
+
+
+def _by_machine(
+    identity: ManagedIdentity, asking: RequestContext, resource: Resource, pauses: Sequence[float]
+) -> GrantedAccess:
     """The library finds the service by the same variables as `ambient_identity`."""
     doing = f"{asking.doing} with the machine's identity of {identity.url}"
-    transport = Transport(asking, doing, nearby=True, pauses=MACHINE_PAUSES)
+    transport = Transport(asking, doing, nearby=True, pauses=pauses)
     asking.translator.hide(identity.header)
 
     def refusal(answer: HttpAnswer) -> StorageError:
@@ -149,14 +179,13 @@ def _by_machine(identity: ManagedIdentity, asking: RequestContext, resource: Res
         return _refused(transport, answer)
 
     create = partial(ManagedIdentityCredential, client_id=identity.client or None)
-    return of_machine(
-        transport, partial(_granted, create, transport, resource.name), refusal, "token", REMEDY
-    )
+    login = partial(_granted, create, transport, resource.name)
+    granted = of_machine(transport, login, refusal, "token", REMEDY)
+    return granted._replace(machine="" if identity.header else identity.url)
 
 
-def _by_az(identity: AzLogin, resource: Resource) -> GrantedAccess:
+def _by_az(doing: str, resource: Resource) -> GrantedAccess:
     """A token of the person who logged in with az."""
-    doing = f"{identity.doing} with {identity.in_words}"
     try:
         given = AzureCliCredential(process_timeout=60).get_token(resource.scope)
     except ClientAuthenticationError as error:

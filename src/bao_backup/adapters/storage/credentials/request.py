@@ -5,12 +5,11 @@ from __future__ import annotations
 import ssl
 import time
 from collections.abc import Callable
-from pathlib import Path
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.storage import StorageLoginError
+from bao_backup.user_input import read_text
 
 
 class RequestContext(NamedTuple):
@@ -32,10 +31,9 @@ def read_token(file: str, asking: RequestContext) -> str:
     doing = f"{asking.doing} with the token in {file}"
     hint = "mount the token there"
     try:
-        token = decode_text(Path(file).read_bytes(), "replace").strip()
-    except OSError as error:
-        why = f"the token file cannot be read: {(error.strerror or 'unreadable').lower()}"
-        raise StorageLoginError(doing, why, hint=hint) from error
+        token = read_text(file, doing, kind=StorageLoginError).strip()
+    except StorageLoginError as error:
+        raise StorageLoginError(doing, f"the token file cannot be read: {error.why}", hint=hint) from error
     if not token or not token.isascii() or not token.isprintable():
         raise StorageLoginError(doing, "the token file contains no token", hint=hint)
     asking.translator.hide(token)

@@ -65,13 +65,20 @@ class Transport:
             raise
         return self._last
 
-    def run(self, login: Callable[[], T], refusal: Callable[[HttpAnswer], StorageError], wanted: str) -> T:
+    def run(
+        self,
+        login: Callable[[], T],
+        refusal: Callable[[HttpAnswer], StorageError],
+        wanted: str,
+        hint: str = "",
+    ) -> T:
         """Call a library, and explain its failure by the last request.
 
         Args:
             login: calls the library, which sends through this transport.
             refusal: the error for an answer other than 200.
             wanted: what an answer should contain, such as "token".
+            hint: what to do if the library fails before its first request.
         """
         try:
             return login()
@@ -83,7 +90,7 @@ class Transport:
             raise self._last
         if self._last is None:
             why = f"the cloud's library refuses the settings of this identity ({kind})"
-            raise StorageLoginError(self.doing, why, hint="check the identity's file and variables")
+            raise StorageLoginError(self.doing, why, hint=hint or "check the identity's file and variables")
         raise self.nothing_in_answer(wanted) if self._last.status == 200 else refusal(self._last)
 
     @property

@@ -49,12 +49,17 @@ def telling(listener: Callable[[str], None]) -> Iterator[None]:
         _LISTENERS.remove(listener)
 
 
+def tell(login: str) -> None:
+    """Tell the person which login is used."""
+    for listener in _LISTENERS:
+        listener(login)
+
+
 @contextmanager
 def using(login: str, translator: Translator) -> Iterator[None]:
     """Log in as a person. Refusals inside, and those of the store later, say how to avoid that login."""
     translator.other_login = f"to do without {login}, set {USER_LOGIN}=false"
-    for listener in _LISTENERS:
-        listener(login)
+    tell(login)
     try:
         yield
     except StorageError as error:

@@ -22,36 +22,8 @@ if TYPE_CHECKING:
 
 #: The region of the token service if none is configured. EKS always sets one.
 _ANY_REGION = "us-east-1"
-#: The valid names of headers. RFC 9110, section 5.1, allows some more.
-_HEADER = re.compile(r"[A-Za-z0-9_-]{1,64}")
-
-
-class FileToken(NamedTuple):
-    """A token in a file, which is read again each time: plain, or in a field of JSON."""
-
-    file: str
-    field: str = ""
-
-
-class ServiceToken(NamedTuple):
-    """A token from a service: plain, or in a field of JSON."""
-
-    url: str
-    headers: Mapping[str, str]
-    field: str = ""
-
-
-class AmazonToken(NamedTuple):
-    """A signed request to AWS for our identity. Google sends it."""
-
-    url: str
-    identity: AmazonIdentity
-    #: Empty: use the machine's metadata service, at `metadata`.
-    region: str
-    metadata: str
-
-
-Subject = FileToken | ServiceToken | AmazonToken
+#: A valid header. RFC 9110, section 5.1, allows some more names.
+_HEADER = re.compile(r"[A-Za-z0-9_-]{1,64}\n[ -~]*")
 
 
 class _Format(msgspec.Struct):
@@ -70,93 +42,41 @@ class CredentialSource(msgspec.Struct):
     regional_cred_verification_url: str = ""
     executable: dict[str, object] | None = None
 
+    @property
+    def in_words(self) -> str:
+        """For errors, without a query."""
+        return f"the token in {self.file}" if self.file else f"the token of {self.url.partition('?')[0]}"
+
+
+class AmazonToken(NamedTuple):
+    """A signed request to AWS for our identity. Google sends it."""
+
+    url: str
+    identity: AmazonIdentity
+    #: Empty: use the machine's metadata service, at `metadata`.
+    region: str
+    metadata: str
+    in_words: str = "the identity at AWS"
+
+
+Subject = CredentialSource | AmazonToken
+
 
 def choose_subject(
     source: CredentialSource, name: str, environment: Mapping[str, str], doing: str
 ) -> Subject:
-    """Choose the source of the subject token. Reads no token, and sends no request.
+    """Check a source. Reads no token, and sends no request. Raises ConfigurationError.
 
-    Args:
-        source: `credential_source` from the configuration.
-        name: the name of the configuration, for errors.
-        environment: AWS's own variables.
-        doing: the action, for errors.
-
-    Raises ConfigurationError if there is no supported source.
+    `name` is that of the configuration, and `doing` the action, for errors.
     """
     if source.executable is not None:
+        why = f"{name}: its credential_source is a program, and bao-backup runs none"
         raise ConfigurationError(
-            doing,
-            f"{name}: its credential_source is a program, and bao-backup runs none",
-            hint="let that program write its token into a file, and name the file",
+            doing, why, hint="let that program write its token into a file, and name the file"
         )
-    if source.environment_id:
-        return _of_amazon(source, name, environment, doing)
-    field = _field(source.format, name, doing)
-    if source.file:
-        return FileToken(source.file, field)
-    if source.url:
-        _check_url(source.url, name, doing)
-        _check_headers(source.headers, name, doing)
-        return ServiceToken(source.url, source.headers, field)
-    raise ConfigurationError(
-        doing,
-        f"{name}: its credential_source names neither file, url nor environment_id",
-        hint="create it again",
-    )
-
-
-def subject_name(subject: Subject) -> str:
-    """Name the subject for errors, without its token and without a query."""
-    match subject:
-        case FileToken():
-            return f"the token in {subject.file}"
-        case ServiceToken():
-            return f"the token of {subject.url.partition('?')[0]}"
-        case AmazonToken():
-            return "the identity at AWS"
-
-
-# --- a file, a service ---------------------------------------------------------------------------
-
-
-def _field(format_: _Format, name: str, doing: str) -> str:
-    """The JSON field with the token. Empty for a plain token."""
-    if format_.type == "text":
-        return ""
-    if format_.type != "json" or not format_.subject_token_field_name:
-        raise ConfigurationError(
-            doing,
-            f"{name}: the format of its credential_source is neither text nor json with"
-            " subject_token_field_name",
-            hint="create it again",
-        )
-    return format_.subject_token_field_name
-
-
-def _check_url(url: str, name: str, doing: str) -> None:
-    """Require https or an address of this machine: plain HTTP would expose the token."""
-    parts = _parts(url)
-    near = parts.scheme == "http" and is_local(url)
-    if not parts.hostname or parts.username or parts.fragment or not (parts.scheme == "https" or near):
-        # The URL is not shown: it may contain a password.
-        raise ConfigurationError(
-            doing, f"{name}: the url of its credential_source is neither https nor of this machine"
-        )
-
-
-def _check_headers(headers: Mapping[str, str], name: str, doing: str) -> None:
-    for header, value in headers.items():
-        if not _HEADER.fullmatch(header) or not value.isascii() or not value.isprintable():
-            raise ConfigurationError(doing, f"{name}: a header of its credential_source is invalid")
-
-
-def _parts(url: str) -> SplitResult:
-    try:
-        parts = urlsplit(url)
-        return parts if parts.port != 0 else urlsplit("")
-    except ValueError:
-        return urlsplit("")
+    if fault := _fault_at_amazon(source) if source.environment_id else _fault(source):
+        raise ConfigurationError(doing, f"{name}: its credential_source {fault}", hint="create it again")
+    return _of_amazon(source, environment, doing) if source.environment_id else source
 
 
 def is_local(url: str) -> bool:
@@ -169,26 +89,41 @@ def is_local(url: str) -> bool:
     return address.is_loopback or address.is_link_local
 
 
-# --- AWS -----------------------------------------------------------------------------------------
+def _fault(source: CredentialSource) -> str:
+    """What is wrong with a file or a service. No value is shown: it may be a secret."""
+    form, parts = source.format, _parts(source.url)
+    if form.type != "text" and not (form.type == "json" and form.subject_token_field_name):
+        return "has a format that is neither text nor json with subject_token_field_name"
+    if source.file or not source.url:
+        return "" if source.file else "names neither file, url nor environment_id"
+    safe = parts.scheme == "https" or (parts.scheme == "http" and is_local(source.url))
+    if not (parts.hostname and safe) or parts.username or parts.fragment:
+        return "has a url that is neither https nor of this machine"
+    valid = all(_HEADER.fullmatch("\n".join(header)) for header in source.headers.items())
+    return "" if valid else "has an invalid header"
 
 
-def _of_amazon(
-    source: CredentialSource, name: str, environment: Mapping[str, str], doing: str
-) -> AmazonToken:
-    """Use the AWS identity by the rules of `s3_identity`, with the URLs of this configuration."""
+def _fault_at_amazon(source: CredentialSource) -> str:
+    parts = _parts(source.regional_cred_verification_url)
+    if parts.scheme != "https" or not (parts.hostname or "").startswith("sts.") or parts.username:
+        return "has a regional_cred_verification_url that is not a URL of AWS's token service"
+    return "" if source.environment_id == "aws1" else "has an environment_id that is not aws1"
+
+
+def _parts(url: str) -> SplitResult:
+    try:
+        parts = urlsplit(url)
+        return parts if parts.port != 0 else urlsplit("")
+    except ValueError:
+        return urlsplit("")
+
+
+def _of_amazon(source: CredentialSource, environment: Mapping[str, str], doing: str) -> AmazonToken:
+    """Use the AWS identity by the rules of `s3.identity`, with the URL of this configuration."""
     # Loaded late: identities of one cloud for another are rare.
     from bao_backup.adapters.storage.s3.addresses import instance_service  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.identity import choose_identity  # noqa: PLC0415
 
-    parts = _parts(source.regional_cred_verification_url)
-    if source.environment_id != "aws1":
-        raise ConfigurationError(
-            doing, f"{name}: the environment_id of its credential_source is not aws1", hint="create it again"
-        )
-    if parts.scheme != "https" or not (parts.hostname or "").startswith("sts.") or parts.username:
-        raise ConfigurationError(
-            doing, f"{name}: its regional_cred_verification_url is not a URL of AWS's token service"
-        )
     region = environment.get("AWS_REGION", "").strip() or environment.get("AWS_DEFAULT_REGION", "").strip()
     metadata = instance_service(environment)
     if not region and not metadata:

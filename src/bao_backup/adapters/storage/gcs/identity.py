@@ -10,7 +10,6 @@ import base64
 import json
 from collections.abc import Mapping
 from pathlib import Path
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
@@ -18,8 +17,9 @@ import msgspec
 from bao_backup.adapters.storage.credentials.user_login import home_file, is_allowed
 from bao_backup.adapters.storage.gcs.external_account import CredentialSource, Subject, choose_subject
 from bao_backup.adapters.storage.http.connection import split_endpoint
-from bao_backup.core.decoding import decode_text
+from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.user_input import load_json, read_text
 
 if TYPE_CHECKING:
     from google.auth.crypt import Signer
@@ -32,8 +32,12 @@ _OF_PEOPLE = ("authorized_user", "external_account_authorized_user", "impersonat
 #: The hint for every invalid credentials file.
 WHOLE_FILE = "give the JSON file as Google made it: whole and unchanged, and not the private key alone"
 REMEDY = f"give credentials.json beside it, or {VARIABLE}, or a workload identity to the pod"
-#: Further fields of an external account that google-auth gets. None names a program or a URL.
-_OPTIONS = ("service_account_impersonation", "workforce_pool_user_project", "client_id", "client_secret")
+#: The fields of an external account that google-auth gets. None names a program, and the URLs are checked.
+_URLS = ("token_url", "service_account_impersonation_url")
+_FIELDS = (
+    *("audience", "subject_token_type", "client_id", "client_secret"),
+    *("service_account_impersonation", "workforce_pool_user_project", *_URLS),
+)
 
 
 class ServiceAccount(NamedTuple):
@@ -51,13 +55,9 @@ class ServiceAccount(NamedTuple):
 class ExternalAccount(NamedTuple):
     """An identity of another provider that Google trusts. Its token is fetched again each time."""
 
-    token_url: str
-    audience: str
-    token_type: str
+    #: The `_FIELDS` of its file.
+    info: Mapping[str, Any]
     subject: Subject
-    #: The service account to impersonate. Empty: none.
-    impersonation_url: str
-    options: Mapping[str, Any] = MappingProxyType({})
 
     @property
     def in_words(self) -> str:
@@ -121,11 +121,7 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
         return login
     if not text and file:
         name = f"{VARIABLE}, {file},"
-        try:
-            text = decode_text(Path(file).read_bytes(), "replace")
-        except OSError as error:
-            why = f"{name} cannot be read: {(error.strerror or 'unreadable').lower()}"
-            raise ConfigurationError(doing, why) from error
+        text = read_text(file, f"{doing} with {name.removesuffix(',')}")
     if text:
         return _of_file(text, name, environment, doing)
     host = environment.get("GCE_METADATA_HOST", "").strip() or METADATA_HOST
@@ -140,10 +136,9 @@ def _login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin
     folder = environment.get("CLOUDSDK_CONFIG")
     usual = Path(folder) if folder else home_file(environment, ".config", "gcloud")
     try:
-        text = decode_text(Path(file or usual / "application_default_credentials.json").read_bytes())
-        info = json.loads(text)
+        info = load_json(read_text(file or usual / "application_default_credentials.json", doing))
         kind, source = info.get("type"), info.get("source_credentials", {}).get("credential_source", {})
-    except (OSError, ValueError, AttributeError):
+    except (ConfigurationError, LimitError, ValueError, AttributeError):
         return None  # errors in an explicitly named file are reported when it is read
     if source:  # the account that impersonates another is an external one
         choose_subject(_source(source, doing), "the login of gcloud", environment, doing)
@@ -164,7 +159,7 @@ def _of_file(
     try:
         info = _parsed(text)
         given = msgspec.convert(info, type=_Credentials)
-    except (msgspec.MsgspecError, ValueError):
+    except (msgspec.MsgspecError, ValueError, RecursionError):
         # The cause could show a part of the credentials.
         raise ConfigurationError(
             doing, f"{name} is not a credentials file in JSON", hint=WHOLE_FILE
@@ -173,8 +168,9 @@ def _of_file(
         case "service_account":
             return _service_account(given, name, doing)
         case "external_account":
-            options = {field: info[field] for field in _OPTIONS if field in info}
-            return _external_account(given, name, environment, doing)._replace(options=options)
+            subject = choose_subject(given.credential_source, name, environment, doing)
+            _check_external(given, name, doing)
+            return ExternalAccount({field: info[field] for field in _FIELDS if info.get(field)}, subject)
     raise ConfigurationError(
         doing,
         f"{name} has an unknown type",
@@ -221,25 +217,12 @@ def _signer(pem: str, key_id: str) -> Signer:
     return RSASigner(key, key_id)
 
 
-def _external_account(
-    given: _Credentials, name: str, environment: Mapping[str, str], doing: str
-) -> ExternalAccount:
-    subject = choose_subject(given.credential_source, name, environment, doing)
+def _check_external(given: _Credentials, name: str, doing: str) -> None:
     if not given.audience or not given.subject_token_type:
         raise ConfigurationError(
             doing, f"{name} lacks audience or subject_token_type", hint="create it again"
         )
-    for url, field in (
-        (given.token_url, "token_url"),
-        (given.service_account_impersonation_url, "service_account_impersonation_url"),
-    ):
-        optional = field != "token_url" and not url
-        if not optional and split_endpoint(url, f"{field} of {name}").scheme != "https":
+    for field in _URLS:
+        url = getattr(given, field)
+        if (url or field == "token_url") and split_endpoint(url, f"{field} of {name}").scheme != "https":
             raise ConfigurationError(doing, f"{field} of {name} must be https: a token is sent to it")
-    return ExternalAccount(
-        given.token_url,
-        given.audience,
-        given.subject_token_type,
-        subject,
-        given.service_account_impersonation_url,
-    )

@@ -18,7 +18,6 @@ from bao_backup.adapters.storage.credentials.user_login import using
 from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.identity import refused
 from bao_backup.adapters.storage.gcs.codes import NOT_GIVEN, TOKEN_SERVICE
-from bao_backup.adapters.storage.gcs.external_account import subject_name
 from bao_backup.adapters.storage.gcs.identity import (
     REMEDY,
     ExternalAccount,
@@ -126,9 +125,9 @@ def _by_machine(identity: Machine, asking: RequestContext, scope: str) -> Google
 def _by_exchange(identity: ExternalAccount, asking: RequestContext, scope: str) -> GoogleToken:
     from bao_backup.adapters.storage.gcs.federation import federated  # noqa: PLC0415
 
-    doing = f"{asking.doing} with {subject_name(identity.subject)} and {identity.token_url}"
-    if identity.impersonation_url:
-        doing += f", as the service account of {identity.impersonation_url}"
+    doing = f"{asking.doing} with {identity.subject.in_words} and {identity.info['token_url']}"
+    if url := identity.info.get("service_account_impersonation_url"):
+        doing += f", as the service account of {url}"
     transport = Transport(asking, doing)
 
     def exchange() -> GoogleToken:

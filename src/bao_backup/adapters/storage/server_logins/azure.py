@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from bao_backup.adapters.storage.azure.credentials import Bearer
-from bao_backup.adapters.storage.azure.identity import REMEDY, ManagedIdentity, ambient_identity
+from bao_backup.adapters.storage.azure.identity import REMEDY, ambient_identity
 from bao_backup.adapters.storage.azure.token_services import Resource, fetch
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
@@ -53,11 +53,9 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
     with with_hint(REMEDY, _REMEDY):
         identity = ambient_identity(given, os.environ, doing)
         # Repeats the request where the service is unavailable.
-        access = CredentialCache(partial(fetch, identity, asking, resource), translator).current().access
-    assert isinstance(access, Bearer)  # noqa: S101 - the others are keys of a store
-    if isinstance(identity, ManagedIdentity) and not identity.header:
-        return {"jwt": access.token, **_names(identity.url, asking)}
-    return {"jwt": access.token}
+        granted = CredentialCache(partial(fetch, identity, asking, resource), translator).current()
+    assert isinstance(granted.access, Bearer)  # noqa: S101 - the others are keys of a store
+    return {"jwt": granted.access.token, **(_names(granted.machine, asking) if granted.machine else {})}
 
 
 def _names(url: str, asking: RequestContext) -> Mapping[str, str]:
