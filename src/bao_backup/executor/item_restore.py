@@ -95,7 +95,7 @@ class ItemRestore:
         Raises ConfigurationError, SecretNotInBackupError, SecretNotWrittenError, and as `serve_backup`.
         """
         request, keyrings = self._request, unsealed.keyrings
-        self._session.pause = pause_of(source.context)
+        self._session.set_pause(pause_of(source.context))
         mount, name = locate(source, keyrings, request.namespace, request.path, warn)
         items: Iterable[Item]
         destination: Destination

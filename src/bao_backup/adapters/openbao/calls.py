@@ -11,6 +11,7 @@ import msgspec
 from bao_backup.adapters.openbao.connection import ServerConnection
 from bao_backup.adapters.openbao.refusals import (
     BALANCER,
+    is_header_refused,
     is_rate_limit,
     is_turned_away,
     is_unknown_token,
@@ -27,6 +28,8 @@ __all__ = ["Reply", "Retries", "ask_once", "call", "connect_to_leader", "exchang
 _ANSWER_LIMIT = 1 << 20
 
 HEALTH, LEADER, SNAPSHOT = "/v1/sys/health", "/v1/sys/leader", "/v1/sys/storage/raft/snapshot"
+#: A node answers these about itself, so they are never kept from a standby.
+_OWN_STATE = frozenset({HEALTH, LEADER, "/v1/sys/seal-status"})
 #: The number of attempts to reach the leader through an address that leads to several nodes. A random choice
 #: among three misses it twice in a million times, and among five once in a thousand.
 NODES_BEHIND_AN_ADDRESS = 32
@@ -63,6 +66,10 @@ class Retries:
         if self._health or self._attempts >= NODES_BEHIND_AN_ADDRESS:
             return False
         self._attempts += 1
+        if self._connection.forwarding and is_header_refused(reply):
+            self._connection.forwarding.clear()
+            self._connection.close()
+            return True
         if is_wrong_node(reply) or (self._may_be_behind(reply) and self._connection.is_balanced()):
             self._connection.close()
             return True
@@ -89,10 +96,6 @@ def call(
     Raises what `ServerConnection` raises.
     """
     try:
-        if connection.to_leader:
-            connect_to_leader(connection)
-        else:
-            connection.connect()
         return exchange(connection, method, path, token=token, body=body, more_headers=more_headers)
     finally:
         connection.close()
@@ -133,7 +136,12 @@ def exchange(
     retries = Retries(connection, method, path, token)
     content = msgspec.json.encode(body) if body is not None else None
     while True:
-        reply = ask_once(connection, method, path, content, {**headers(token), **(more_headers or {})})
+        sent = {**headers(token), **(more_headers or {})}
+        if path not in _OWN_STATE:
+            sent |= connection.forwarding
+            if connection.to_leader and connection.sock is None:
+                connect_to_leader(connection)
+        reply = ask_once(connection, method, path, content, sent)
         if not retries.wanted_after(reply):
             return reply
 

@@ -6,10 +6,9 @@ import http.client
 import ssl
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
-from functools import partial
 from typing import NoReturn
 
-from bao_backup.adapters.openbao.calls import Reply, call
+from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import (
     ServerAddress,
     ServerConnection,
@@ -36,7 +35,8 @@ from bao_backup.adapters.openbao.queries import (
     ask_time,
     write_marker,
 )
-from bao_backup.adapters.openbao.route import SAMPLES, find_route
+from bao_backup.adapters.openbao.route import SAMPLES
+from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.adapters.openbao.snapshot.checked import LeaderSnapshot
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.base import InternalError
@@ -47,7 +47,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import usable_endpoints
 from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
-from bao_backup.core.server.routes import Balancing, Route
+from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
 
@@ -100,10 +100,7 @@ class HttpBao:
 
     def route(self, leader: Leader) -> Route:
         """Find out once what the leader's address is. Raises LeaderLostError or LeaderError."""
-        place = self._place(leader)
-        if place not in self._routes:
-            self._routes[place] = find_route(self._connector(leader, for_route=True))
-        return self._routes[place]
+        return self._session(leader).route()
 
     def prefer(self, address: str) -> None:
         """Put this address first, and add it if necessary. Raises ConfigurationError."""
@@ -128,9 +125,10 @@ class HttpBao:
             self._token = read_token(self._settings)
             return
         sent = read_login(self._settings, self._prove_identity)
-        doing = f"log in to {self._place(leader)} by {auth.method} at auth/{auth.mount}"
+        connection = self._connection(leader)
+        doing = f"log in to {connection.place} by {auth.method} at auth/{auth.mount}"
         try:
-            reply = call(self._connection(leader), "POST", sent.path, body=sent.body)
+            reply = call(connection, "POST", sent.path, body=sent.body)
         except (OSError, http.client.HTTPException) as error:
             raise LeaderLostError(doing, explain(error, self._settings.connect_seconds)) from error
         self._token = judge_login(doing, reply, sent)
@@ -142,7 +140,8 @@ class HttpBao:
         ServerUntrustedError.
         """
         token = self._require_token(f"read the snapshot of {leader.address}")
-        stream = LeaderSnapshot(self._connector(leader), partial(self.route, leader), token)
+        session = self._session(leader)
+        stream = LeaderSnapshot(session.connect, session.route, token)
         self._interrupt = stream.close
         try:
             stream.begin(checked=not leader.standby)
@@ -167,10 +166,11 @@ class HttpBao:
             return
         if token is None or not token.revocable:
             return
-        doing = f"revoke the login token at {self._place(leader)}"
+        connection = self._connection(leader)
+        doing = f"revoke the login token at {connection.place}"
         hint = "the token expires by itself"
         try:
-            reply = self._revoke(leader, token)
+            reply = call(connection, "POST", "/v1/auth/token/revoke-self", token=token.value, body={})
         except (OSError, http.client.HTTPException) as error:
             raise LoginError(doing, explain(error, self._settings.connect_seconds), hint=hint) from error
         if reply.status not in (200, 204):
@@ -227,11 +227,11 @@ class HttpBao:
         """Whether the server's data has the marker. Raises LeaderLostError, or ServerUntrustedError."""
         if not self._marker:
             raise InternalError(f"look for the marker at {leader.address}", "none was written before")
-        connect = self._connector(leader)
+        session = self._session(leader)
         # A node that is behind lacks the marker, or still has it. So all nodes of an address must agree.
         found = {
-            ask_for_marker(connect(), self._marker)
-            for _ in range(SAMPLES if self._is_balanced(leader) else 1)
+            ask_for_marker(session.connect(), self._marker)
+            for _ in range(SAMPLES if session.is_balanced() else 1)
         }
         if len(found) > 1:
             raise LeaderLostError(f"look for the marker at {leader.address}", "the nodes there disagree")
@@ -283,46 +283,22 @@ class HttpBao:
             raise InternalError(doing, "there was no login before")
         return self._token.value
 
-    def _revoke(self, leader: Leader, token: LoginToken) -> Reply:
-        path = "/v1/auth/token/revoke-self"
-        return call(self._connection(leader), "POST", path, token=token.value, body={})
-
     def _connection(self, leader: Leader) -> ServerConnection:
-        return self._connector(leader)()
+        return self._session(leader).connect()
 
-    def _connector(self, leader: Leader, *, for_route: bool = False) -> Callable[[], ServerConnection]:
-        """Gives new connections to the leader's address, all with one TLS context."""
-        place, context = self._place(leader), self._trust()
-
-        def connect() -> ServerConnection:
-            connection = ServerConnection(place, self._settings, context)
-            connection.pause = self._pause
-            if not for_route:
-                connection.is_balanced = partial(self._is_balanced, leader)
-            connection.on_handshake = self._note_chain
-            return connection
-
-        return connect
+    def _session(self, leader: Leader) -> LeaderSession:
+        """Only a configured address gets a connection and the token."""
+        if all(endpoint.address != leader.address for endpoint in self._endpoints):
+            raise InternalError(f"connect to {leader.address}", "it is not one of the configured addresses")
+        return LeaderSession(
+            leader, self._settings, self._trust(), self._pause, self._note_chain, self._routes
+        )
 
     def _note_chain(self, connection: ssl.SSLSocket) -> None:
         self._chain = expiries_of_chain(connection)
-
-    def _is_balanced(self, leader: Leader) -> bool:
-        """Whether the leader and other nodes answer at this address."""
-        try:
-            return not leader.standby and self.route(leader).balancing is not Balancing.NONE
-        except LeaderLostError:
-            return False  # the leader does not answer there, so asking again would not reach it
 
     def _trust(self) -> ssl.SSLContext:
         """The TLS context. The CA is read again for each call, because it may be replaced."""
         if self._settings.connection.ca_file or any(endpoint.tls for endpoint in self._endpoints):
             return tls_context(self._settings)
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # trusts no certificate
-
-    def _place(self, leader: Leader) -> ServerAddress:
-        """The configured address of the leader. Any other address gets no connection and no token."""
-        for endpoint in self._endpoints:
-            if endpoint.address == leader.address:
-                return ServerAddress(endpoint, leader.ip)
-        raise InternalError(f"connect to {leader.address}", "it is not one of the configured addresses")

@@ -91,6 +91,8 @@ class ServerConnection(http.client.HTTPConnection):
         self.context = context
         #: Whether `call` must reach the leader. The address may lead to several nodes.
         self.to_leader = False
+        #: The headers that make a standby forward a call. They are dropped if the server refuses them.
+        self.forwarding: dict[str, str] = {}
         #: Whether `shut_down` was called, possibly before the connection existed.
         self.ended = False
         #: Waits so many seconds for a rate limit, for this reason. It may raise to end the call.

@@ -92,6 +92,11 @@ def is_turned_away(reply: Reply) -> bool:
     return reply.status == 503 and b"<title>503 Service Temporarily Unavailable</title>" in reply.body
 
 
+def is_header_refused(reply: Reply) -> bool:
+    """Whether the server has done nothing with a request, because it does not take a forwarding header."""
+    return reply.status == 400 and any("X-Vault-In" in error for error in _errors(reply))
+
+
 def is_standby(reply: Reply) -> bool:
     """Whether this answer to `sys/leader` is that of a standby. Some versions leave `is_self` out then."""
     body = reply.decode()

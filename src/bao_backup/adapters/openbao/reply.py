@@ -9,6 +9,7 @@ from email.message import Message
 import msgspec
 
 from bao_backup.core.errors.base import one_line
+from bao_backup.net.client import HttpAnswer
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,6 +19,14 @@ class Reply:
     status: int
     headers: Message
     body: bytes
+
+    @classmethod
+    def of(cls, answer: HttpAnswer) -> Reply:
+        """The same response, from the client for small requests."""
+        headers = Message()
+        for name, value in answer.headers.items():
+            headers[name] = value
+        return cls(answer.status, headers, answer.body)
 
     @property
     def proxy(self) -> str:

@@ -13,13 +13,13 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from bao_backup.adapters.openbao.calls import Reply, call
-from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, tls_context
+from bao_backup.adapters.openbao.connection import explain, tls_context
+from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError
 from bao_backup.core.products import OPENBAO, VAULT
-from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import Leader
 
 _PATH = "/v1/sys/generate-root"
@@ -36,7 +36,7 @@ class RootTokenMaker:
 
     def __init__(self, leader: Leader, settings: ServerAccess, *, cancel_open: bool = False) -> None:
         self._cancel_open = cancel_open
-        self._address = ServerAddress(parse_address(leader.address), leader.ip)
+        self._session = LeaderSession(leader, settings, tls_context(settings))
         self._leader = leader
         self._settings = settings
         self._doing = f"make a root token at {leader.address}"
@@ -78,9 +78,8 @@ class RootTokenMaker:
     def _call(
         self, method: str, path: str, body: dict[str, object] | None, share: str = ""
     ) -> dict[str, object]:
-        connection = ServerConnection(self._address, self._settings, tls_context(self._settings))
         try:
-            reply = call(connection, method, f"{_PATH}/{path}", body=body)
+            reply = call(self._session.connect(), method, f"{_PATH}/{path}", body=body)
         except (OSError, http.client.HTTPException) as error:
             raise LeaderLostError(self._doing, explain(error, self._settings.connect_seconds)) from error
         if reply.status not in (200, 204):

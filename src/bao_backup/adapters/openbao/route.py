@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import http.client
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 
 from bao_backup.adapters.openbao.calls import HEALTH, LEADER, NODES_BEHIND_AN_ADDRESS, call, exchange
@@ -30,7 +30,7 @@ def find_route(connect: Connect) -> Route:
     probe = connect()
     doing = f"find out whether {probe.place} is one node"
     try:
-        replies = _sample(connect)
+        replies = sample_health(connect, SAMPLES, {})
         if len(clusters := {str(reply.decode().get("cluster_id") or "") for reply in replies} - {""}) > 1:
             why = f"it is a load balancer before several clusters ({', '.join(sorted(clusters))})"
             raise ServerAddressError(doing, why, hint="give the addresses of one cluster's nodes")
@@ -72,17 +72,19 @@ def ask_leader(doing: str, connect: Connect) -> tuple[Reply, bool]:
     raise LeaderLostError(doing, "only standbys answer there", hint=BALANCER)
 
 
-def _sample(connect: Connect) -> list[Reply]:
-    """The answers on new connections. A balancer may drop those that it gives to a stopped node."""
+def sample_health(connect: Connect, count: int, headers: Mapping[str, str]) -> list[Reply]:
+    """So many answers to `sys/health`, on new connections. Raises LeaderLostError or ServerUntrustedError."""
     replies: list[Reply] = []
     dropped = 0
-    while len(replies) < SAMPLES:
+    while len(replies) < count:
+        connection = connect()
         try:
-            replies.append(call(connect(), "GET", HEALTH))
+            replies.append(call(connection, "GET", HEALTH, more_headers=headers))
         except (OSError, http.client.HTTPException) as error:
-            dropped += 1
+            dropped += 1  # a balancer may drop those that it gives to a stopped node
             if isinstance(error, TimeoutError) or dropped > 2 * SAMPLES:
-                raise
+                why = explain(error, connection.settings.connect_seconds)
+                raise LeaderLostError(f"find out whether {connection.place} is one node", why) from error
     return replies
 
 

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
+import re
+from enum import Enum, StrEnum, auto
 
+from bao_backup.core.products import OPENBAO, VAULT
+from bao_backup.core.server.nodes import Leader
 from bao_backup.core.values import Value
 
 
@@ -40,3 +43,27 @@ class Route(Value, frozen=True, kw_only=True):
         if self.proxy:
             return f"a proxy or load balancer ({self.proxy}) behind which only one node answered"
         return "one node"
+
+
+class StandbyReads(Enum):
+    """When a standby answers a read from its own data, and does not forward it to the leader."""
+
+    NEVER = auto()
+    #: If it is a performance standby.
+    SOME = auto()
+    #: Unless the request names a Raft index that it has not reached.
+    UNLESS_BEHIND = auto()
+    ALWAYS = auto()
+
+
+def standby_reads(leader: Leader) -> StandbyReads:
+    """What the standbys of this product and version do. An unknown server gets the worst case."""
+    if leader.product == VAULT:
+        return StandbyReads.SOME
+    numbers = re.match(r"v?(\d{1,9})\.(\d{1,9})", leader.version)
+    if leader.product != OPENBAO or numbers is None:
+        return StandbyReads.ALWAYS
+    release = int(numbers[1]), int(numbers[2])
+    if release < (2, 5):
+        return StandbyReads.NEVER
+    return StandbyReads.ALWAYS if release < (2, 7) else StandbyReads.UNLESS_BEHIND

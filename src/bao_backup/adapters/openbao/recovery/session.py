@@ -2,35 +2,30 @@
 
 from __future__ import annotations
 
-import http.client
-import select
+import socket
 import threading
 import time
-from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import closing, nullcontext
 from typing import Any
 from urllib.parse import quote
 
 import msgspec
 
-from bao_backup.adapters.openbao.calls import Reply, Retries, ask_once, headers
+from bao_backup.adapters.openbao.calls import Reply, Retries, connect_to_leader, headers
 from bao_backup.adapters.openbao.connection import (
-    ServerAddress,
-    ServerConnection,
     explain,
-    sleep,
-    tls_context,
 )
-from bao_backup.adapters.openbao.leader import find_leader, resolve
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.adapters.openbao.refusals import is_rate_limit, is_turned_away, is_unknown_token
+from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.recovery.plan import CONFLICT, Right
-from bao_backup.core.server.connection import parse_address
+from bao_backup.net.client import Client, NoAnswerError
+from bao_backup.net.proxy import Proxy
 
 NO_SERVER = "the answer is not that of a server"
 #: The size limit of a response, in bytes: a large secret, or the names of a large folder.
@@ -45,30 +40,31 @@ _CAPABILITIES = "sys/capabilities-self"
 class Session:
     """The leader, and the token from a file. Paths are those of the API, with the namespace in front.
 
+    Every answer is from the leader's data. Making it raises as `LeaderSession.certain`.
+
     Attributes:
         address: the leader's.
-        pause: waits for a rate limit. It may raise to end the call. Set it before the first call.
     """
 
     def __init__(self, settings: ServerAccess, token: str = "") -> None:
         """A `token` takes the place of the one that the settings name."""
-        self._settings = settings
-        self.pause: Callable[[float, str], None] = sleep
-        self._context = tls_context(settings)
         self._token = token or read_token(settings).value
-        leader = find_leader(settings.connection.endpoints, settings, self._context, resolve)
-        self.address = ServerAddress(parse_address(leader.address), leader.ip)
-        self._idle: deque[tuple[ServerConnection, float]] = deque()
+        self._leader = LeaderSession.certain(settings)
+        self._client = Client(connect=self._connect, keep=_IDLE)
+        self.address = self._leader.address
         #: After a rate limit, calls take turns. Otherwise the others would use up the quota while one waits.
         self._limited = False
         self._turn = threading.Lock()
         #: The namespace in which the token may ask for its capabilities, once that is known.
         self._home: str | None = None
 
+    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+        """Set how calls wait for a rate limit. `pause` may raise to end the call."""
+        self._leader.pause = pause
+
     def close(self) -> None:
         """Close the open connections."""
-        while self._idle:
-            self._idle.pop()[0].close()
+        self._client.close()
 
     def read(self, path: str, *, optional: bool = False) -> dict[str, Any] | None:
         """The data at a path. None if there is nothing, or if it is `optional` and the token may not read it.
@@ -175,17 +171,15 @@ class Session:
         self, doing: str, method: str, url: str, body: Mapping[str, Any] | None, *, writes: bool
     ) -> Reply:
         content = None if body is None else msgspec.json.encode(body)
-        connection, may_be_written = self._connection(), False
-        retries, begun = Retries(connection, method, url, self._token), time.monotonic()
+        retries, begun = Retries(self._leader.connect(), method, url, self._token), time.monotonic()
+        endpoint = self.address.endpoint
+        url = f"http://{endpoint.authority}{endpoint.prefix}{url}"  # the connection has the TLS
 
         def attempt() -> Reply:
-            nonlocal may_be_written
-            may_be_written = False
-            if connection.sock is None:
-                connection.connect()
-            connection.sock.settimeout(_PATIENCE)
-            may_be_written = writes
-            return ask_once(connection, method, url, content, headers(self._token), limit=_ANSWER_LIMIT)
+            sent = headers(self._token) | self._leader.forwarding
+            return Reply.of(
+                self._client.request(method, url, sent, content, timeout=_PATIENCE, limit=_ANSWER_LIMIT)
+            )
 
         try:
             reply = None if self._limited else attempt()
@@ -194,13 +188,12 @@ class Session:
             with self._turn if self._limited else nullcontext():
                 reply = reply or attempt()
                 while retries.wanted_after(reply) or self._waits_for_engine(reply, begun):
+                    self._client.close()  # a new connection may reach another node
                     reply = attempt()
-        except (OSError, http.client.HTTPException) as error:
-            seconds = self._settings.connect_seconds if connection.sock is None else _PATIENCE
-            connection.close()
-            failure = SecretWriteUnknownError if may_be_written else SecretNotWrittenError
-            raise failure(doing, explain(error, seconds)) from None
-        self._idle.append((connection, time.monotonic()))
+        except NoAnswerError as error:
+            seconds = _PATIENCE if error.sent else self._leader.settings.connect_seconds
+            failure = SecretWriteUnknownError if writes and error.sent else SecretNotWrittenError
+            raise failure(doing, explain(error.cause, seconds)) from None
         return reply
 
     def _waits_for_engine(self, reply: Reply, begun: float) -> bool:
@@ -208,23 +201,11 @@ class Session:
         starts = reply.status == 400 and "from non-versioned to versioned" in reply.errors()
         if not starts or time.monotonic() - begun > _PATIENCE:
             return False
-        self.pause(_IDLE / 2, "the engine is not ready yet")
+        self._leader.pause(_IDLE / 2, "the engine is not ready yet")
         return True
 
-    def _connection(self) -> ServerConnection:
-        """The connection that was used last, or a new one. It may be closed."""
-        with suppress(IndexError):
-            connection, since = self._idle.pop()
-            if connection.sock is not None and (time.monotonic() - since > _IDLE or _has_ended(connection)):
-                connection.close()
-            return connection
-        connection = ServerConnection(self.address, self._settings, self._context)
-        connection.pause = self.pause
-        return connection
-
-
-def _has_ended(connection: ServerConnection) -> bool:
-    """Whether the other side has closed an idle connection."""
-    poll = select.poll()
-    poll.register(connection.sock, select.POLLIN)
-    return bool(poll.poll(0))
+    def _connect(self) -> tuple[socket.socket, Proxy | None]:
+        with closing(self._leader.connect()) as connection:
+            if connection.to_leader:
+                connect_to_leader(connection)
+            return connection.detach()
