@@ -179,6 +179,8 @@ def test_the_copied_token_is_announced(command: Command, world: World, shell: De
     "wrong",
     [
         ["--target", "file:///nowhere"],
+        ["--target", "$NOT_SET/backups"],
+        ["--target", "~nobody-has-this-name/backups"],
         ["--target", "s3://backups"],  # this shell has no credentials
         ["--schedule", "never"],
         ["--time-zone", "Nowhere/Town"],
@@ -238,7 +240,31 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
     assert process.wait(60) == 0, shown.decode()
     for reason in (b"NoLeader", b"the answer is empty", b"BucketNotFound: "):
         assert shown.count(reason) == 1, shown.decode()
+    assert not re.search(rb"\[(http://127.0.0.1:1|file:///nowhere)\]", shown), "a refused answer is offered"
     assert "schedule: '@daily'" in (world.folder / FILE).read_text()
+
+
+@pytest.mark.usefixtures("shell")
+@pytest.mark.parametrize(
+    "typed",
+    [
+        "~/backups",
+        "file://$HOME/backups",
+        '"file://${HOME}/backups"',
+        "file://~/backups/",
+        "./50% #1/backups",
+    ],
+)
+def test_a_folder_as_people_type_it(command, world, monkeypatch, typed):
+    """The document has the full path: `serve` runs elsewhere, and as another user."""
+    folder = world.folder / "50% #1" / "backups"
+    folder.mkdir(parents=True)
+    monkeypatch.setenv("HOME", str(folder.parent))
+    answer = command("init", "--file", FILE, "--target", typed, "--non-interactive", config=None)
+    assert answer.code == 0, answer.err
+    assert yaml.safe_load((world.folder / FILE).read_text())["spec"]["backup"]["target"]["path"] == str(
+        folder
+    )
 
 
 @pytest.mark.usefixtures("shell")

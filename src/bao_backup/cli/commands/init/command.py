@@ -17,6 +17,7 @@ from bao_backup.cli.commands.init.answers import (
     missing_keys,
     next_slots,
     target_fields,
+    target_url_of,
     try_server,
     try_target,
 )
@@ -109,7 +110,7 @@ def init_command(
     logins = LoginQuestion(ask, connection, server, secrets)
     question = f"Login method ({', '.join(METHODS)})"
     method = AuthMethod(
-        ask.until_tried(question, login, "--login", logins.attempt, offer=True, may_be_secret=True)
+        ask.until_tried(question, login, "--login", logins.attempt, offer=True, keep_offer=True)
     )
     auth = Auth(method=method, secret_ref=SecretName(name=secret_of(method)))
     files.add_secret(secrets / auth.secret, logins.credentials)
@@ -150,13 +151,15 @@ def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Pat
     """The fields of the target. Keys that a person types are added to `files`."""
     keys: dict[str, str] = {}
 
-    def reach(url: str) -> str:
+    def reach(answer: str) -> str:
+        url = target_url_of(answer, os.environ)
         keys.clear()
         if ask.interactive:
             keys.update({name: ask.secret(f"Store: {name}") for name in missing_keys(url, os.environ)})
         return try_target(url, {**os.environ, **keys})
 
-    url = ask.until_tried("Target, as s3://bucket/prefix or file:///folder", given, "--target", reach)
+    answer = ask.until_tried("Target, as s3://bucket/prefix or a folder", given, "--target", reach)
+    url = target_url_of(answer, os.environ)
     of_shell = find_credentials(os.environ)
     target = target_fields(url, of_shell.pop("region", ""))
     if keys:

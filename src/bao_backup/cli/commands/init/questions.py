@@ -55,11 +55,11 @@ class Questions:
         attempt: Callable[[str], str],
         *,
         offer: bool = False,
-        may_be_secret: bool = False,
+        keep_offer: bool = False,
     ) -> str:
         """Repeat the question until `attempt` accepts the answer. `offer`: `given` is only the default.
 
-        A failed answer is the next default, unless it `may_be_secret`.
+        A refused answer is not offered again, unless `keep_offer`: a further answer may have been wrong.
         """
         proposal = given if offer and self.interactive else None
         while True:
@@ -70,6 +70,6 @@ class Questions:
                 if not self.interactive:
                     raise
                 print_message(f"{error.reason}: {error.message}")
-                given, proposal = None, proposal if may_be_secret else text
+                given, proposal = None, proposal if keep_offer or text != proposal else None
             else:
                 return text
