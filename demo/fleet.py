@@ -18,6 +18,8 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.history import KEPT_SLOTS, PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, UpkeepStatus
 from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.fleet import Delivery
+from bao_backup.core.notify.ledger import notice_of
 from bao_backup.core.schedule.expiry import Credential, Expiry
 from bao_backup.managers.health import HealthBoard, KnownCluster
 from bao_backup.managers.http import serving_web
@@ -81,6 +83,15 @@ def clusters() -> list[KnownCluster]:
         cluster("production/openbao", "*/30 * * * *"),
         cluster("staging/vault", failures=3, restore_test=None),
     ]
+
+
+def deliveries(health: HealthBoard) -> tuple[Delivery, ...]:
+    """A message for each finding, as a manager would have sent it."""
+    found = ((each.place, finding) for each in health.fleet().clusters for finding in each.findings)
+    return tuple(
+        Delivery(each.since, "pager" if each.critical else "chat", ((place, notice_of(place, each).heading),))
+        for place, each in sorted(found, key=lambda pair: pair[1].since)
+    )
 
 
 class _Source:

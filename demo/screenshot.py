@@ -17,7 +17,7 @@ from pathlib import Path
 import yaml
 from tests.harness.chromium import chromium
 
-from demo.fleet import clusters, showing
+from demo.fleet import clusters, deliveries, showing
 from demo.picture import IMAGES
 from demo.stage import Stage, stage
 
@@ -91,7 +91,8 @@ class Week:
 def main() -> None:
     """Take both pictures."""
     with chromium() as tab, tempfile.TemporaryDirectory() as folder:
-        with showing(clusters()) as (url, _):
+        with showing(clusters()) as (url, health):
+            health.deliveries = deliveries(health)
             tab.open(url)
             tab.photograph(IMAGES / "status.png")
         page = Path(folder) / "report.html"

@@ -14,7 +14,9 @@ from tests.harness import client
 from tests.managers.conftest import server, site  # noqa: F401 - fixtures
 from tests.managers.serving import ask, command, serving
 
+from bao_backup.core.documents.status import WaitingSlot
 from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.fleet import Delivery
 from bao_backup.managers.http import is_loopback
 from bao_backup.managers.page import SHOWN_EVENTS, RememberingLog
 from bao_backup.pages.status import ROWS
@@ -53,8 +55,48 @@ def test_filters_and_pages() -> None:
         }.items():
             page = get(f"{url}?{query}")
             assert names(page) == expected, query
-            assert "1 of 106 clusters needs attention now" in page
+            assert "1 of 106 clusters is critical" in page
         assert "No such cluster" in get(f"{url}cluster?namespace=z&name=y", 404)
+
+
+def test_the_headline_counts_critical_clusters_beside_the_managers_trouble() -> None:
+    """And each page refreshes by itself."""
+    with showing([*clusters(), cluster("z/z", failures=3)]) as (url, health):
+        removed = found(Code.DOCUMENT_REMOVED, NOW, "it is gone", subject="old/bao")
+        health.report("test", [found(Code.DOCUMENTS_UNREADABLE, NOW, "a typo"), removed])
+        headline = re.search(r"<h1>(.*)</h1>", get(url), re.DOTALL)[1].strip().split("; ")
+        assert headline == [
+            "The manager needs attention now",
+            "2 of 6 clusters are critical",
+            "1 more needs attention",
+            "nothing backs up old/bao any more",
+        ]
+        for page in (get(url), get(f"{url}cluster?namespace=z&name=z"), get(f"{url}cluster", 404)):
+            assert '<meta http-equiv="refresh"' in page
+
+
+@pytest.mark.parametrize(
+    ("reason", "words"), [("NoLeader", "sealed"), ("TooManyRuns", "other backups go first")]
+)
+def test_a_wait_is_told_in_words(reason: str, words: str) -> None:
+    """The reason's name is for the findings and the events."""
+    with showing([cluster("a/b", waiting=WaitingSlot(slot=NOW, reason=reason, message="-"))]) as (url, _):
+        page = get(url)
+    assert (words in page, reason in page, "overdue in " in page) == (True, False, True)
+
+
+def test_notifications_with_their_delivery() -> None:
+    """The newest first. A cluster's page has only its own."""
+    with showing([cluster("a/b")]) as (url, health):
+        health.deliveries = (
+            Delivery(NOW, "chat", (("c/d", "ABOUT-D"), ("a/b", "ABOUT-B"))),
+            Delivery(NOW, "mail", (("c/d", "ABOUT-D"),), "connection refused"),
+        )
+        pattern = r"chat|mail|ABOUT-.|1 more|(?:not )?delivered|connection refused"
+        fleet, own = (re.findall(pattern, get(url + path)) for path in ("", "cluster?namespace=a&name=b"))
+    assert fleet[:4] == ["ABOUT-D", "mail", "not delivered", "connection refused"]
+    assert fleet[4:] == ["ABOUT-D", "1 more", "chat", "delivered"]
+    assert own == ["ABOUT-B", "chat", "delivered"]
 
 
 def test_on_kubernetes_the_command_names_the_key() -> None:

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from bao_backup.core.documents.history import KEPT_SLOTS, PastSlot, SlotState
+from bao_backup.core.documents.history import PastSlot, SlotState
 from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
 
-#: A few slots are drawn as wide as this many.
-_LEAST_PLACES = 10
+#: In percent of the chart: a few slots are spread out, and get no wider bars.
+_WIDEST_BAR = 8.0
 
 
 class Bar(NamedTuple):
@@ -28,7 +28,8 @@ class Chart(NamedTuple):
     name: str
     bars: list[Bar]
     last: str
-    highest: str
+    #: The marks of the vertical axis, from the top.
+    scale: tuple[str, ...]
 
 
 def charts_of(slots: Sequence[PastSlot]) -> list[Chart]:
@@ -51,17 +52,18 @@ def _chart(
 ) -> Chart:
     done = [(place, each) for place, each in enumerate(slots) if each.state is SlotState.DONE]
     highest = max(value(each) for _, each in done)
-    step = 100 / min(max(len(slots), _LEAST_PLACES), KEPT_SLOTS)
+    width = min(80 / len(slots), _WIDEST_BAR)
+    step = (100 - width) / max(len(slots) - 1, 1)  # the first and the last bar are at the axis' two times
     bars = [
         Bar(
             left=round(place * step, 2),
-            width=round(step * 0.8, 2),
+            width=round(width, 2),
             height=max(round(100 * value(each) / (highest or 1), 2), 1),
             title=f"{time_in_words(each.slot)}: {words(value(each))}",
         )
         for place, each in done
     ]
-    return Chart(name, bars, last=words(value(done[-1][1])), highest=words(highest))
+    return Chart(name, bars, last=words(value(done[-1][1])), scale=(words(highest), words(highest / 2), "0"))
 
 
 def _seconds(seconds: float) -> str:

@@ -11,11 +11,12 @@ from urllib.parse import urlencode
 
 from bao_backup.core.documents.history import read_history
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.finding import Finding
-from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.health.finding import Code, Finding
+from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
+from bao_backup.core.health.remedies import cause_of
 from bao_backup.core.health.state import state_of
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import duration_in_words
+from bao_backup.core.text import count_in_words, duration_in_words
 from bao_backup.pages.charts import charts_of, share
 from bao_backup.pages.rendering import render
 
@@ -23,6 +24,19 @@ from bao_backup.pages.rendering import render
 STATES = ("critical", "warning", "unknown", "healthy")
 #: A browser needs seconds for a table of 10,000 rows, and nobody reads it.
 ROWS = 100
+DELIVERIES = 10
+#: Why a backup waits, for the reasons that are no error's.
+_WAITS = {
+    "TooManyRuns": "other backups go first",
+    "BackupRunning": "the last one is still running",
+    "ManagerStopping": "the manager is stopping",
+    "UpgradeInProgress": "the server is being upgraded",
+    "RestoreInProgress": "a restore is running",
+    "OperationLocked": "another operation has the cluster",
+    "ClusterNotRunning": "the cluster is not running",
+    "AuthenticationRequired": "no login is configured",
+    "Paused": "the cluster is paused",
+}
 
 
 class Event(NamedTuple):
@@ -65,6 +79,8 @@ def fleet_page(fleet: Fleet, wanted: Filter) -> str:
         fleet=fleet,
         now=fleet.at,
         state=fleet.worst or "healthy",
+        headline=_headline(fleet, counts),
+        deliveries=fleet.deliveries[::-1][:DELIVERIES],
         counts={state: counts[state] for state in STATES if counts[state] or state != "unknown"},
         oldest=min(backed_up, key=lambda each: each.status.last_backup_time or fleet.at, default=None),
         without_backup=len(fleet.clusters) - len(backed_up),
@@ -86,6 +102,7 @@ def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], 
         slots=slots,
         charts=charts_of(slots),
         events=events[::-1],
+        deliveries=_deliveries_about(cluster, fleet),
         command=command,
     )
 
@@ -105,21 +122,52 @@ class _Shown(NamedTuple):
     #: How much of the time until the next backup is overdue has passed, in percent.
     used: float
     recovery: str
+    #: Why a due backup does not start. Empty if none waits.
+    waits_for: str
 
     @classmethod
     def of(cls, cluster: ClusterHealth, fleet: Fleet) -> _Shown:
-        deadline, recovery = cluster.deadline, ""
+        deadline, waiting, recovery = cluster.deadline, cluster.status.waiting, ""
         with suppress(ConfigurationError):  # no drill has measured it
             recovery = duration_in_words(parse_duration(cluster.status.last_recovery_duration))
         return cls(
             cluster,
-            name=f"{cluster.namespace}/{cluster.name}",
+            name=cluster.place,
             link="cluster?"
             + urlencode({"namespace": cluster.namespace, "name": cluster.name}, errors="replace"),
             state=_state_of(cluster, fleet),
             used=share(deadline.start, fleet.at, deadline.end) if deadline else 0,
             recovery=recovery,
+            waits_for=_WAITS.get(waiting.reason) or cause_of(waiting.reason) or waiting.message
+            if waiting
+            else "",
         )
+
+
+def _headline(fleet: Fleet, counts: Counter[str]) -> str:
+    """Who needs attention. The manager's own findings never hide the critical clusters."""
+    parts, total = [], count_in_words(len(fleet.clusters), "cluster")
+    own = [each for each in fleet.findings if each.code is not Code.DOCUMENT_REMOVED]
+    if own and own[0].severity == fleet.worst:
+        parts.append(f"the manager needs attention{' now' if own[0].critical else ''}")
+    if critical := counts["critical"]:
+        parts.append(f"{critical} of {total} {'is' if critical == 1 else 'are'} critical")
+    if warned := counts["warning"]:
+        which = f"{warned} more" if critical else f"{warned} of {total}"
+        parts.append(f"{which} {'needs' if warned == 1 else 'need'} attention")
+    if removed := [each.subject for each in fleet.findings if each.code is Code.DOCUMENT_REMOVED]:
+        parts.append(f"nothing backs up {removed[0]}{' and others' if removed[1:] else ''} any more")
+    text = "; ".join(parts)
+    return text[:1].upper() + text[1:]
+
+
+def _deliveries_about(cluster: ClusterHealth, fleet: Fleet) -> list[Delivery]:
+    """Newest first, each with this cluster's findings alone."""
+    narrowed = (
+        each._replace(notices=tuple(notice for notice in each.notices if notice[0] == cluster.place))
+        for each in reversed(fleet.deliveries)
+    )
+    return [each for each in narrowed if each.notices][:DELIVERIES]
 
 
 def _state_of(cluster: ClusterHealth, fleet: Fleet) -> str:
