@@ -31,6 +31,11 @@ backups = (
     st.builds(lambda status, others: others | status_as_json(status), statuses, json_objects)
     | st.dictionaries(st.sampled_from(sorted(OUR_FIELDS)) | st.text(max_size=5), json_values, max_size=6)
     | json_values
+).map(
+    # This field may be the OpenBao operator's, and has a test of its own.
+    lambda backup: (
+        {k: v for k, v in backup.items() if k != "restoreTest"} if isinstance(backup, dict) else backup
+    )
 )
 raws = st.builds(lambda raw, backup: raw | {"backup": backup}, json_objects, backups) | json_objects
 
@@ -154,3 +159,18 @@ def test_a_lock_is_taken_away(raw: Json, lock: OperationLock) -> None:
     locked = apply(raw, {"operationLock": lock_patch(raw, lock)})
     freed = apply(locked, {"operationLock": lock_patch(locked, None)})
     assert freed == {name: value for name, value in raw.items() if name != "operationLock"}
+
+
+@pytest.mark.parametrize(
+    ("there", "stays"),
+    [
+        ({"lastBackupCount": 4, "conditions": [{"type": "Passed"}]}, True),
+        ({"last": {"name": "drill-restore-test-1", "namespace": "tests", "outcome": "Passed"}}, True),
+        ({"last": {"name": "drill-prod-20261122-020000", "outcome": "Passed"}}, False),
+        ({"schedule": {"expression": "@daily"}}, False),
+    ],
+)
+def test_only_our_own_drills_are_removed(there, stays):
+    """The OpenBao operator keeps its restore tests in the same field."""
+    patch = backup_patch({"backup": {"restoreTest": there}}, BackupStatus(), frozenset())
+    assert ("restoreTest" not in patch) == stays

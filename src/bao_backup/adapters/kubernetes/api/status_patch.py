@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import Json
+from bao_backup.core.catalog.names import Task, task_of_run
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock
 from bao_backup.core.health.ready import MARK, READY
@@ -18,6 +19,8 @@ from bao_backup.core.health.ready import MARK, READY
 OUR_FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(BackupStatus))
 _FIELDS_OF_RESTORES = frozenset(field.encode_name for field in msgspec.structs.fields(RestoreStatus))
 _ABSENT = object()
+#: The OpenBao operator writes this field of `status.backup`, too.
+_DRILLS = "restoreTest"
 
 
 def status_as_json(status: BackupStatus) -> Json:
@@ -50,7 +53,21 @@ def backup_patch(raw: Mapping[str, Any], status: BackupStatus, lacking: Abstract
     known = known if isinstance(known, Mapping) else {}
     desired = {name: value for name, value in status_as_json(status).items() if name not in lacking}
     ours = {name: value for name, value in known.items() if name in OUR_FIELDS}
-    return _difference(ours, desired)
+    change = _difference(ours, desired)
+    # Our drills take its place only where the CRD is ours: the other one has no field to ask for them.
+    if _is_of_other_operator(known.get(_DRILLS)) and not (
+        _DRILLS in desired and "observedGeneration" in known
+    ):
+        change.pop(_DRILLS, None)
+    return change
+
+
+def _is_of_other_operator(restore_test: object) -> bool:
+    """Whether `restoreTest` is not of our drills, which leave their schedule or the name of a run."""
+    if not isinstance(restore_test, Mapping) or "schedule" in restore_test:
+        return False
+    runs = (each for part in ("active", "last") if isinstance(each := restore_test.get(part), Mapping))
+    return not any("namespace" not in run and task_of_run(str(run.get("name"))) is Task.DRILL for run in runs)
 
 
 def restore_patch(raw: Mapping[str, Any], status: RestoreStatus, lacking: AbstractSet[str]) -> Json:
