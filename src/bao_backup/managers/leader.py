@@ -11,6 +11,7 @@ from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KIN
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer
 from bao_backup.adapters.kubernetes.cache.restores import Place
+from bao_backup.adapters.kubernetes.runtime.lost_events import LostEvents
 from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts, last_durations
 from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRestores
 from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
@@ -185,13 +186,14 @@ class OperatorLeader:
 
         Raises DataRestoredError when everything must be listed anew, by another leader.
         """
-        never = asyncio.Event()
+        never, lost = asyncio.Event(), LostEvents(self._runtime.cache, self._clock.now())
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._clusters.run(never))
                 tasks.create_task(self._restores.run(never))
                 tasks.create_task(self._check_runs())
                 tasks.create_task(self._check_data())
+                tasks.create_task(lost.write(self._api, self._namespaces, partial(self._log_error, "")))
                 await self._watch(tasks)
         except ExceptionGroup as group:
             raise group.exceptions[0] from group

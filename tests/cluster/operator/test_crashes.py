@@ -53,7 +53,7 @@ def test_the_writes_of_a_run(shared_site: Site, operator: Operator) -> None:
 
 @pytest.mark.parametrize(("when", "write"), POINTS, ids=lambda word: word)
 def test_request(shared_site: Site, operator: Operator, when: str, write: str) -> None:
-    """A request leads to exactly one Job, the status is right, and the lock is free."""
+    """A request leads to exactly one Job, the status is right, the lock is free, and no event is lost."""
     site, cluster = shared_site, new_cluster(shared_site)
     kill_at(site, operator, when, write, cluster)
     with runs_go_on(site, cluster) if write == "forget-request" else nullcontext():
@@ -63,6 +63,7 @@ def test_request(shared_site: Site, operator: Operator, when: str, write: str) -
     site.until_settled(cluster)
     assert faults_in(site, cluster) == {}
     assert len(site.told("BackupFailed", cluster)) == 0
+    assert [len(site.until_told(each, cluster)) for each in ("BackupStarted", "BackupCompleted")] == [1, 1]
 
 
 @pytest.mark.parametrize(("when", "write"), FOR_SLOTS, ids=lambda word: word)

@@ -223,6 +223,7 @@ def _is_chosen(body: Json, query: Mapping[str, str]) -> bool:
     elif selector and labels.get(selector.partition("=")[0]) != selector.partition("=")[2]:
         return False
     path, _, value = query.get("fieldSelector", "").partition("=")
+    path = "source.component" if path == "source" else path
     found: Any = body
     for part in path.split(".") if path else ():
         found = found.get(part, {})

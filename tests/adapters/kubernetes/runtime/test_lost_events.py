@@ -1,0 +1,55 @@
+"""A new leader writes the events that a status implies, once. Crashes: tests/cluster/operator."""
+
+from datetime import timedelta
+
+from tests.adapters.kubernetes.api.in_memory import with_api
+from tests.adapters.kubernetes.job_outcome.jobs import START
+from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site
+
+from bao_backup.adapters.kubernetes.api.client import EVENTS, RESTORES
+from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.runtime.lost_events import KEPT, LostEvents
+
+AT = f"{START:%Y-%m-%dT%H:%M:%SZ}"
+BACKUP = {
+    "observedGeneration": 1,
+    "lastFailureTime": AT,
+    "lastFailureReason": "StorageFull",
+    "lastFailureMessage": "no room",
+    "restoreTest": {
+        "last": {"name": "drill-1", "finishedAt": AT, "outcome": "Passed", "message": "it works"}
+    },
+}
+RESTORE = {"phase": "Failed", "completionTime": AT, "reason": "OtherKeys", "message": "they were changed"}
+
+
+def lead(site, after):
+    """Be a new leader so long after the facts. Returns all events."""
+
+    async def work(api):
+        cache, errors = ObjectCache(lambda _: None, lambda _: None), []
+        await cache.relist(api, [NAMESPACE])
+        await LostEvents(cache, START + after).write(api, [NAMESPACE], errors.append)
+        assert errors == []
+
+    with_api(site.server, work)
+    return sorted((each["type"], each["reason"], each["message"]) for each in site.server.all(EVENTS))
+
+
+def test_what_is_recent_is_written_once():
+    """Events of older facts have expired, and are not even looked for."""
+    site = Site(status={"backup": BACKUP})
+    restore = {
+        "metadata": {"namespace": NAMESPACE, "name": "r"},
+        "spec": {"cluster": NAME},
+        "status": RESTORE,
+    }
+    site.server.put(RESTORES, restore)
+    assert lead(site, KEPT) == []
+    assert ("GET", "events") not in site.server.asked()
+    for minutes in (1, 2):
+        assert lead(site, timedelta(minutes=minutes)) == [
+            ("Normal", "DrillCompleted", "it works"),
+            ("Warning", "BackupFailed", "StorageFull: no room"),
+            ("Warning", "RestoreFailed", "OtherKeys: they were changed"),
+        ]
