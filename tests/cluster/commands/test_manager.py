@@ -14,6 +14,7 @@ import pytest
 from tests.cli.world import CONFIGURING, Answer
 from tests.cluster.operator.site import Site
 from tests.harness import forks
+from tests.harness.kubernetes.kubeconfig import write
 from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, Hangs, SaysNothing
 
 from bao_backup.adapters.kubernetes.api.names import KEY, TRIGGER
@@ -168,6 +169,25 @@ def test_a_cluster_that_is_not_there(site: Site) -> None:
         assert (answer.code, answer.out) == (1, "")
         assert f"trigger {named}: the cluster does not exist; " in answer.complaint
         assert "kubectl get baoc -A" in answer.complaint
+
+
+def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> None:
+    """Unless `default` has a cluster of that name: scripts rely on that one."""
+    name, document = site.namespace, site.document(site.namespace)
+    site.create(document)
+    admin = site.plane.authority.issue(name, (), group="system:masters")
+    config = write(site.folder / "own", site.plane.url, site.plane.ca_file, admin, site.namespace)
+    answer = command("trigger", name, "--kubernetes", kubeconfig=config)
+    asked = site.cluster(name)["metadata"]["annotations"][TRIGGER]
+    assert (answer.code, answer.err, answer.out.split()[0]) == (0, "", asked)
+    site.create(document | {"metadata": {"name": name, "namespace": "default"}})
+    try:
+        answer = command("trigger", name, "--kubernetes", kubeconfig=config)
+        assert (answer.code, f"means default/{name}; write {name}/{name}" in answer.err) == (0, True)
+        assert TRIGGER in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]
+        assert site.cluster(name)["metadata"]["annotations"][TRIGGER] == asked
+    finally:
+        site.plane.delete("openbaoclusters.openbao.org", name)
 
 
 def test_who_may_not(site: Site) -> None:

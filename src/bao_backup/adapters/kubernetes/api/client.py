@@ -78,7 +78,9 @@ class KubernetesApi:
     No call waits longer than `timeout` seconds for its answer.
     """
 
-    def __init__(self, client: ApiClient, *, timeout: float = TIMEOUT) -> None:
+    def __init__(self, client: ApiClient, *, timeout: float = TIMEOUT, namespace: str = "") -> None:
+        #: The namespace that kubectl would use. Empty if none is set.
+        self.namespace = namespace
         self._client = client
         self._timeout = timeout
         sys.setrecursionlimit(max(DEEPEST, sys.getrecursionlimit()))

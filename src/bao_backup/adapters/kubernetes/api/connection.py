@@ -7,13 +7,18 @@ import os
 from base64 import urlsafe_b64decode
 from pathlib import Path
 
-import yaml
-from aiohttp import ClientSession
 from kubernetes_asyncio.client import ApiClient, Configuration
-from kubernetes_asyncio.config import ConfigException, load_incluster_config
+from kubernetes_asyncio.config import load_incluster_config
 
-from bao_backup.adapters.kubernetes.api.kubeconfigs import existing_files, load_files, usual_kubeconfig
-from bao_backup.core.errors.base import one_line
+from bao_backup.adapters.kubernetes.api.credentials import RenewingTransport, use_own_session
+from bao_backup.adapters.kubernetes.api.kubeconfigs import (
+    UNREADABLE,
+    Kubeconfig,
+    Login,
+    existing_files,
+    usual_kubeconfig,
+    why_unread,
+)
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.net.proxy import proxy_for, read_proxy
 
@@ -34,20 +39,12 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
         raise ConfigurationError(doing, "there is no such file", hint="name another with --kubeconfig")
     try:
         if files:
-            await load_files(files, context, found)
+            found = await Kubeconfig(files, context).load()
         else:
             load_incluster_config(client_configuration=found)  # type: ignore[no-untyped-call]
-    except (
-        ConfigException,
-        OSError,
-        ValueError,
-        KeyError,
-        TypeError,
-        AttributeError,
-        yaml.YAMLError,
-    ) as error:
+    except UNREADABLE as error:
         hint = "name a kubeconfig with --kubeconfig, and one of its contexts with --context"
-        raise ConfigurationError(doing, _why(error), hint=hint) from error
+        raise ConfigurationError(doing, why_unread(error), hint=hint) from error
     found.connection_pool_maxsize = (
         0  # no limit: each watch holds a connection, and callers bound their calls
     )
@@ -55,25 +52,18 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     return found
 
 
-def _why(error: Exception) -> str:
-    if isinstance(error, OSError) and error.strerror:
-        # It may be a file or a program that the kubeconfig names.
-        return f"{error.filename}: {error.strerror.lower()}" if error.filename else error.strerror.lower()
-    # Only the library's own errors are safe to show: others may quote the file.
-    return one_line(str(error))[:300] if isinstance(error, ConfigException) else type(error).__name__
-
-
 def open_client(configuration: Configuration) -> ApiClient:
-    """A client, for `async with`. Needs a running event loop.
-
-    The library's own connections would read ~/.netrc before each request, and replace the token by the
-    password in it.
-    """
+    """A client, for `async with`. Needs a running event loop."""
     client = ApiClient(configuration)
-    theirs = client.rest_client.pool_manager
-    client.rest_client.pool_manager = ClientSession(connector=theirs.connector)
-    theirs.detach()
+    use_own_session(client.rest_client, configuration)
+    if isinstance(configuration, Login):
+        client.rest_client = RenewingTransport(configuration, client.rest_client)  # type: ignore[assignment]
     return client
+
+
+def context_namespace(configuration: Configuration) -> str:
+    """The namespace that kubectl would use: that of the context, or else of this pod."""
+    return configuration.namespace if isinstance(configuration, Login) else own_namespace()
 
 
 def _proxy(url: str, of_kubeconfig: str | None) -> str | None:

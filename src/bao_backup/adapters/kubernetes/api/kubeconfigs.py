@@ -1,13 +1,118 @@
-"""Chooses the kubeconfig files, and their context, as kubectl does."""
+"""Reads kubeconfigs as kubectl does: the files, their context, its credentials, and whom it impersonates."""
 
 from __future__ import annotations
 
 import os
+from copy import deepcopy
 from pathlib import Path
+from typing import Any
+from urllib.parse import quote
 
+import yaml
 from kubernetes_asyncio.client import Configuration
 from kubernetes_asyncio.config import ConfigException
-from kubernetes_asyncio.config.kube_config import KubeConfigLoader, KubeConfigMerger
+from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
+
+from bao_backup.core.decoding import LimitError
+from bao_backup.core.errors.base import one_line
+from bao_backup.user_input import LIST, load_yaml, read_text
+
+#: What a kubeconfig, or its login program, can raise. Show it by `why_unread`.
+UNREADABLE = (
+    ConfigException,
+    OSError,
+    ValueError,
+    KeyError,
+    TypeError,
+    AttributeError,
+    yaml.YAMLError,
+    LimitError,
+)
+#: With one of these, kubectl runs no login program.
+_STATIC = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
+
+
+class Login(Configuration):
+    """The connection of a kubeconfig's context, with its credentials at one moment."""
+
+    def __init__(self, source: Kubeconfig) -> None:
+        super().__init__()
+        self.source = source
+        #: The context's namespace. Empty if it has none.
+        self.namespace = ""
+        #: The headers for `as` and its relatives.
+        self.impersonation: list[tuple[str, str]] = []
+        #: Whether a program gave the credentials.
+        self.by_program = False
+
+
+class Kubeconfig:
+    """These files, and the named context or else the first current one. The library would take the last."""
+
+    def __init__(self, files: list[str], context: str) -> None:
+        self._files = files
+        self._context = context
+        #: What came out of pipes, which can be read only once.
+        self._piped: dict[str, str] = {}
+
+    async def load(self) -> Login:
+        """Read everything again; the context stays that of the first call.
+
+        Raises ConfigurationError, and those in `UNREADABLE`.
+        """
+        loaded = {
+            file: load_yaml(self._read(file, "the kubeconfig"), yaml.SafeLoader) for file in self._files
+        }
+        contents = {file: each[0] for file, each in loaded.items() if each and each[0]}
+        if not contents:
+            raise ConfigException("it is empty")
+        current = (content.get("current-context") for content in contents.values())
+        self._context = self._context or next(filter(None, current), "")
+        if not self._context:
+            raise ConfigException("it has no current-context")
+        context, _ = _entry(contents, "context", self._context)
+        cluster, cluster_file = _entry(contents, "cluster", context.get("cluster"))
+        user, user_file = _entry(contents, "user", context.get("user"), needed=False)
+        user, saved = self._credentials(user, user_file), deepcopy(contents)
+
+        def save(_: object) -> None:
+            """For a renewed OpenID token. The library's own choice fails, after the old token is spent."""
+            if contents[user_file] != saved[user_file] and user_file not in self._piped:
+                Path(user_file).write_text(yaml.safe_dump(contents[user_file]), encoding="utf-8")
+
+        parts = {
+            "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
+            "clusters": [ConfigNode(cluster_file, {"name": "it", "cluster": cluster}, cluster_file)],
+            "users": [ConfigNode(user_file, {"name": "it", "user": user}, user_file)],
+        }
+        login = Login(self)
+        login.namespace, login.impersonation = str(context.get("namespace") or ""), _impersonation(user)
+        login.by_program = "exec" in user
+        await KubeConfigLoader(parts, "it", config_base_path=None, config_persister=save).load_and_set(login)
+        return login
+
+    def _credentials(self, user: dict[str, Any], of_file: str) -> dict[str, Any]:
+        """The user, changed so that the library chooses the credentials that kubectl does."""
+        folder, user = Path(of_file).absolute().parent, {name: value for name, value in user.items() if value}
+        if any(name in user for name in _STATIC):
+            user.pop("exec", None)
+        if "exec" in user and os.sep in user["exec"]["command"]:
+            user["exec"] = user["exec"] | {"command": str(folder / user["exec"]["command"])}
+        if "tokenFile" in user:
+            file = folder / user.pop("tokenFile")
+            if "token" not in user or file.exists():
+                user["token"] = self._read(str(file), "the token file").strip() or user.get("token")
+            if not user["token"]:
+                raise ConfigException(f"the token file {file} is empty")
+        return user
+
+    def _read(self, file: str, what: str) -> str:
+        if file in self._piped:
+            return self._piped[file]
+        text = read_text(file, f"read {what} {file}", limit=LIST)
+        if not Path(file).is_file():
+            self._piped[file] = text
+        return text
 
 
 def usual_kubeconfig() -> str:
@@ -23,26 +128,39 @@ def existing_files(kubeconfig: str) -> list[str]:
     return [path for path in paths if os.path.exists(path)]
 
 
-async def load_files(files: list[str], context: str, into: Configuration) -> None:
-    """Load the named context, or else the first current one. The library would take the last.
-
-    Raises ConfigException, and whatever the library raises for a file that it cannot read.
-    """
-    filled = [file for file in files if not _is_empty(Path(file))]
-    if not filled:
-        raise ConfigException("it is empty")
-    merged = KubeConfigMerger(os.pathsep.join(filled))
-    current = (content.get("current-context") for content in merged.config_files.values())
-    loader = KubeConfigLoader(
-        merged.config,
-        active_context=context or next(filter(None, current), None),
-        config_base_path=None,
-        # For a renewed OpenID token. The library's own choice fails, after the old token is spent.
-        config_persister=lambda _: merged.save_changes(),
+def why_unread(error: Exception) -> str:
+    """The reason for one of `UNREADABLE`, without a secret."""
+    if isinstance(error, OSError) and error.strerror:
+        # It may be a file or a program that the kubeconfig names.
+        return f"{error.filename}: {error.strerror.lower()}" if error.filename else error.strerror.lower()
+    # Only the library's own errors are safe to show: others may quote the file.
+    return (
+        one_line(str(error))[:300]
+        if isinstance(error, ConfigException | LimitError)
+        else type(error).__name__
     )
-    await loader.load_and_set(into)
 
 
-def _is_empty(path: Path) -> bool:
-    """A pipe has no size, and can be read only once."""
-    return path.is_file() and not path.stat().st_size
+def _entry(
+    contents: dict[str, Any], kind: str, name: str | None, *, needed: bool = True
+) -> tuple[dict[str, Any], str]:
+    """The first cluster, user or context of this name, and its file."""
+    for file, content in contents.items():
+        for each in content.get(f"{kind}s") or ():
+            if each["name"] == name:
+                return each.get(kind) or {}, file
+    if needed:
+        raise ConfigException(f"it has no {kind} {name!r}")
+    return {}, next(iter(contents))
+
+
+def _impersonation(user: dict[str, Any]) -> list[tuple[str, str]]:
+    headers = [("Impersonate-Uid", str(user["as-uid"]))] if "as-uid" in user else []
+    lists = {f"Extra-{quote(key, safe='')}": values for key, values in user.get("as-user-extra", {}).items()}
+    for name, values in {"Group": user.get("as-groups", []), **lists}.items():
+        if not isinstance(values, list):
+            raise ConfigException("expected lists in as-groups and as-user-extra")
+        headers += [(f"Impersonate-{name}", str(each)) for each in values]
+    if headers and "as" not in user:
+        raise ConfigException("as-groups, as-uid and as-user-extra need a user in `as`")
+    return [("Impersonate-User", str(user["as"])), *headers] if "as" in user else []

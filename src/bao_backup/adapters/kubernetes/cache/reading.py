@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from bao_backup.adapters.kubernetes.api.client import (
@@ -50,6 +51,24 @@ async def find_cluster(api: KubernetesApi, namespace: str, name: str) -> CachedC
                 _require_annotations([cached], error)
         documents.append(with_memory(cached, memory))
     return _as_managed(documents)
+
+
+async def find_named(api: KubernetesApi, cluster: str, warn: Callable[[str], None]) -> CachedCluster:
+    """The cluster [NAMESPACE/]NAME. A name alone is looked up in `default`, then in the context's namespace.
+
+    Calls `warn` if both have one. Raises as `find_cluster`.
+    """
+    namespace, _, name = cluster.rpartition("/")
+    if namespace or api.namespace in ("", "default"):
+        return await find_cluster(api, namespace or "default", name)
+    try:
+        found = await find_cluster(api, "default", name)
+    except (KubernetesMissingError, KubernetesDeniedError):
+        return await find_cluster(api, api.namespace, name)
+    with suppress(KubernetesMissingError, KubernetesDeniedError):
+        await find_cluster(api, api.namespace, name)
+        warn(f"{name} means default/{name}; write {api.namespace}/{name} for the context's namespace")
+    return found
 
 
 async def list_clusters(api: KubernetesApi, namespace: str = "") -> list[CachedCluster]:

@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import suppress
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import DEFAULT_AUDIENCE
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reading import find_cluster, list_clusters, served_groups
+from bao_backup.adapters.kubernetes.cache.reading import (
+    find_cluster,
+    find_named,
+    list_clusters,
+    served_groups,
+)
 from bao_backup.adapters.kubernetes.cache.surroundings import (
     foreign_policies,
     read_definition,
@@ -22,6 +28,7 @@ from bao_backup.core.documents.groups import GROUPS
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesMissingError
 from bao_backup.core.reconcile.backup.observed import Observed
+from bao_backup.terminal.output import print_message
 
 _DEFAULTS = Allowlist(audiences=(DEFAULT_AUDIENCE,))
 
@@ -29,9 +36,13 @@ _DEFAULTS = Allowlist(audiences=(DEFAULT_AUDIENCE,))
 def check(manager: ManagerSelection, cluster: str | None) -> CheckReport:
     """Check the surroundings, and this cluster's document or all of them."""
     namespace, _, name = (cluster or "").rpartition("/")
-    namespace = namespace or ("default" if name else "")
 
     async def ask(api: KubernetesApi) -> list[CheckLine]:
+        nonlocal namespace
+        if name and not namespace:
+            namespace = "default"
+            with suppress(KubernetesMissingError, KubernetesDeniedError):  # a line of the report says so
+                namespace = (await find_named(api, name, print_message)).namespace
         groups = await served_groups(api)
         if not groups:
             return [installation.no_definition(GROUPS)]
@@ -46,7 +57,8 @@ def check(manager: ManagerSelection, cluster: str | None) -> CheckReport:
                 )
         return lines + await _documents(api, namespace, name)
 
-    return CheckReport(namespace=namespace, name=name, lines=tuple(with_api(manager, ask)))
+    lines = tuple(with_api(manager, ask))
+    return CheckReport(namespace=namespace, name=name, lines=lines)
 
 
 async def _definitions(api: KubernetesApi) -> AsyncIterator[CheckLine]:

@@ -11,12 +11,13 @@ from itertools import count
 from typing import TypeVar
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.connection import connect, open_client
+from bao_backup.adapters.kubernetes.api.connection import connect, context_namespace, open_client
 from bao_backup.adapters.kubernetes.api.names import GATE, GATE_ENDED, TRIGGER
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.reading import (
     describe_run,
     find_cluster,
+    find_named,
     list_clusters,
     list_restores,
 )
@@ -42,6 +43,7 @@ from bao_backup.core.run.request import (
     follow_request,
     request_for,
 )
+from bao_backup.terminal.output import print_message
 
 T = TypeVar("T")
 
@@ -93,7 +95,7 @@ def trigger(
 
     async def ask(api: KubernetesApi) -> int:
         try:
-            request = _Request(api, await _find(api, cluster), printer)
+            request = _Request(api, await find_named(api, cluster, print_message), printer)
         except KubernetesMissingError as error:
             hint = "kubectl get baoc -A lists all clusters"
             raise ConfigurationError(f"trigger {cluster}", "the cluster does not exist", hint=hint) from error
@@ -101,11 +103,6 @@ def trigger(
         return 0 if timeout is None else await request.wait(timeout)
 
     return with_api(manager, ask)
-
-
-async def _find(api: KubernetesApi, cluster: str) -> CachedCluster:
-    namespace, _, name = cluster.rpartition("/")
-    return await find_cluster(api, namespace or "default", name)
 
 
 class _Request:
@@ -220,7 +217,8 @@ def with_api(manager: ManagerSelection, ask: Callable[[KubernetesApi], Awaitable
     """Call `ask` with a client of the selected API server, and return its result."""
 
     async def call() -> T:
-        async with open_client(await connect(manager.kubeconfig, manager.context)) as client:
-            return await ask(KubernetesApi(client))
+        connection = await connect(manager.kubeconfig, manager.context)
+        async with open_client(connection) as client:
+            return await ask(KubernetesApi(client, namespace=context_namespace(connection)))
 
     return asyncio.run(call())

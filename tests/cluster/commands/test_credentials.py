@@ -1,0 +1,138 @@
+"""To a real API server, the client is who kubectl is: with each kind of credentials, and after a rotation."""
+
+import asyncio
+import json
+
+import pytest
+
+from bao_backup.adapters.kubernetes.api import credentials
+from bao_backup.adapters.kubernetes.api.client import JOBS, KubernetesApi
+from bao_backup.adapters.kubernetes.api.connection import connect, open_client
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError
+
+pytestmark = pytest.mark.servers
+
+VERSION = "client.authentication.k8s.io/v1"
+PROGRAM = {"exec": {"apiVersion": VERSION, "command": "./login", "interactiveMode": "Never"}}
+CERTIFICATE = {"client-certificate": "tls.crt", "client-key": "tls.key"}
+
+
+class Desk:
+    """A kubeconfig, and the files that it names."""
+
+    def __init__(self, plane, folder):
+        self.plane, self.folder, self.config = plane, folder, folder / "config"
+        (folder / "login").write_text(f"#!/bin/sh\ncat {folder}/answer\n")
+        (folder / "login").chmod(0o700)
+
+    def token(self, name):
+        """That of an account. Nobody's for an empty name."""
+        return (
+            self.plane.token(self.plane.create_service_account(name).rpartition(":")[2]) if name else "gone"
+        )
+
+    def write(self, form, name, **more):
+        """Give this user's credentials in this form. Without a name, the API server refuses them."""
+        pair = self.plane.authority.issue(
+            name or "gone", (), group="system:masters", days=1 if name else -0.001
+        )
+        crt, key, token = pair.certificate.read_text(), pair.key.read_text(), self.token(name)
+        status = (
+            {"token": token}
+            if form != "program's certificate"
+            else {"clientCertificateData": crt, "clientKeyData": key}
+        )
+        answer = json.dumps({"apiVersion": VERSION, "kind": "ExecCredential", "status": status})
+        for file, text in {"token": f"{token}\n", "tls.crt": crt, "tls.key": key, "answer": answer}.items():
+            (self.folder / file).write_text(text)
+        user = {"token": {"token": token}, "tokenFile": {"tokenFile": "token"}, "certificate": CERTIFICATE}
+        cluster = {"server": self.plane.url, "certificate-authority": str(self.plane.ca_file)}
+        parts = {
+            "cluster": cluster,
+            "user": user.get(form, PROGRAM) | more,
+            "context": {"cluster": "a", "user": "a"},
+        }
+        lists = {f"{kind}s": [{"name": "a", kind: part}] for kind, part in parts.items()}
+        self.config.write_text(json.dumps({"current-context": "a"} | lists))
+
+    def by_kubectl(self):
+        """Who kubectl is."""
+        said = self.plane.kubectl("auth", "whoami", "-o=json", kubeconfig=self.config)
+        return json.loads(said)["status"]["userInfo"]
+
+    def run(self, work):
+        """Call `work` with our client."""
+
+        async def whole():
+            async with open_client(await connect(str(self.config))) as client:
+                return await work(KubernetesApi(client))
+
+        return asyncio.run(whole())
+
+
+async def who(api):
+    """Who our client is."""
+    review = await api.create(("authentication.k8s.io/v1", "selfsubjectreviews"), "", {})
+    return review["status"]["userInfo"]
+
+
+@pytest.fixture
+def desk(plane, tmp_path, monkeypatch):
+    """Renewals need no pause."""
+    monkeypatch.setattr(credentials, "PAUSE", 0)
+    return Desk(plane, tmp_path)
+
+
+@pytest.mark.parametrize("form", ["token", "tokenFile", "certificate", "program", "program's certificate"])
+def test_credentials_that_are_refused_are_read_again(desk, form):
+    """The first request after the rotation succeeds."""
+
+    async def work(api):
+        with pytest.raises(KubernetesDeniedError, match="Unauthorized"):
+            await anext(api.watch(JOBS, "default", ""))
+        desk.write(form, "rotated")
+        assert await who(api) == desk.by_kubectl()
+
+    desk.write(form, "")
+    desk.run(work)
+
+
+def test_files_are_read_again_before_they_are_refused(desk, monkeypatch):
+    """While one is missing, the credentials stay."""
+
+    async def work(api):
+        monkeypatch.setattr(credentials, "READ_EVERY", 0)
+        (desk.folder / "token").unlink()
+        assert (await who(api))["username"].endswith(":first")
+        desk.write("tokenFile", "second")
+        assert (await who(api))["username"].endswith(":second")
+
+    desk.write("tokenFile", "first")
+    desk.run(work)
+
+
+@pytest.mark.parametrize(
+    ("form", "more"),
+    [
+        ("certificate", {"as": "reader"}),
+        (
+            "certificate",
+            {"as": "a", "as-uid": "7", "as-groups": ["b", "c"], "as-user-extra": {"d.example/e": ["f", "g"]}},
+        ),
+        ("certificate", PROGRAM),
+        ("tokenFile", {"token": "gone"}),
+    ],
+    ids=["as", "all of as", "certificate and program", "token and file"],
+)
+def test_the_user_is_that_of_kubectl(desk, form, more):
+    """With impersonation, and where a kubeconfig has several credentials."""
+    desk.write(form, "somebody", **more)
+    assert desk.run(who) == desk.by_kubectl()
+
+
+def test_groups_without_a_user_are_refused(desk):
+    """To ignore them would give more rights."""
+    desk.write("certificate", "somebody", **{"as-groups": ["readers"]})
+    with pytest.raises(ConfigurationError, match="need a user"):
+        desk.run(who)
