@@ -392,6 +392,7 @@ def test_without_a_leader_the_next_thing_to_do_is_said(states: list[NodeState], 
 
 OURS = CONTENTS.inventory.key_generation
 UNTOLD_KEYS = replace(CONTENTS, inventory=replace(CONTENTS.inventory, key_generation=""))
+OTHER_SHARES = Seal(type="shamir", shares=9, threshold=7)
 KEYS_UNKNOWN = "it is unknown whether today's unseal keys open it afterwards: keep those of the backup's time"
 KEYS_OTHER = "afterwards only the unseal keys of the time of the backup open the server, and not today's"
 
@@ -401,14 +402,16 @@ KEYS_OTHER = "afterwards only the unseal keys of the time of the backup open the
 def test_the_same_keys_are_no_matter(receipt: Receipt | None, accepted: bool) -> None:
     """By the digest of the stored seal blob, which needs no key."""
     assert OURS
-    assert compare_keys(CONTENTS, OURS, receipt, LEADER, accepted=accepted) == ()
+    assert compare_keys(CONTENTS, OURS, receipt, LEADER, seal=OTHER_SHARES, accepted=accepted) == ()
 
 
 @pytest.mark.parametrize(("contents", "server"), [(CONTENTS, ""), (UNTOLD_KEYS, "other"), (UNTOLD_KEYS, "")])
 def test_keys_that_cannot_be_compared_are_told(contents: Contents, server: str) -> None:
     """They are not assumed to be the same."""
     for accepted in (True, False):
-        assert compare_keys(contents, server, RECEIPT, LEADER, accepted=accepted) == (KEYS_UNKNOWN,)
+        assert compare_keys(contents, server, RECEIPT, LEADER, seal=OTHER_SHARES, accepted=accepted) == (
+            KEYS_UNKNOWN,
+        )
 
 
 @pytest.mark.parametrize(
@@ -424,12 +427,21 @@ def test_other_keys_of_this_very_cluster_need_a_word(
     receipt: Receipt | None, leader: Leader, refused: bool
 ) -> None:
     """It would work until its next start; another cluster is sealed at once."""
-    assert compare_keys(CONTENTS, "other", receipt, leader, accepted=True) == (KEYS_OTHER,)
+    assert compare_keys(CONTENTS, "other", receipt, leader, seal=OTHER_SHARES, accepted=True) == (KEYS_OTHER,)
     if not refused:
-        assert compare_keys(CONTENTS, "other", receipt, leader, accepted=False) == (KEYS_OTHER,)
+        assert compare_keys(CONTENTS, "other", receipt, leader, seal=OTHER_SHARES, accepted=False) == (
+            KEYS_OTHER,
+        )
         return
     with pytest.raises(OtherKeysError, match="a rekey since") as caught:
-        compare_keys(CONTENTS, "other", receipt, leader, accepted=False)
+        compare_keys(CONTENTS, "other", receipt, leader, seal=OTHER_SHARES, accepted=False)
     assert "acceptOtherKeys: true (--accept-other-keys)" in caught.value.hint
     assert KEYS_OTHER in caught.value.why
     assert caught.value.exit_code == 4
+
+
+def test_another_key_generation_may_be_a_rotated_root_key() -> None:
+    """With the same shares in the same cluster, nothing shows whether the unseal keys changed."""
+    (told,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
+    assert "not today's" not in told
+    assert "only if nothing but the root key was rotated" in told

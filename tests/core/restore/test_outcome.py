@@ -83,6 +83,15 @@ def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
     assert ("the unseal keys of the time of the backup" in error.hint) == submitted.seals
 
 
+@pytest.mark.parametrize(("sent", "kind"), [(ACCEPTED, RestoreSealedError), (LOST, RestoreUnknownError)])
+def test_an_automatic_seal_has_no_unseal_keys(sent: Submitted, kind: type[Exception]) -> None:
+    """The error names the seal and its key."""
+    error = sealed_error("restore", replace(sent, seals=True, automatic_seal="awskms, key k"), sample("xxx"))
+    assert type(error) is kind
+    assert "awskms, key k" in error.hint
+    assert "unseal keys" not in error.message + next_steps(sample("ax"), other_keys=False, automatic=True)[0]
+
+
 def test_nothing_was_restored_is_said_with_what_shows_it() -> None:
     """And which node leads."""
     evidence = Evidence(

@@ -155,9 +155,8 @@ def test_another_leader_with_the_snapshots_data_is_an_end_as_good() -> None:
 
     restored = site.run(bao=Electing(site.cluster))
     assert restored.leader.address == NODES[2]
-    assert restored.warnings == (
-        f"{NODES[0]} is unavailable (connection refused): it follows when it is back",
-    )
+    later = "it gets the restored data only when it is an unsealed member again"
+    assert restored.warnings == (f"{NODES[0]} is unavailable (connection refused): {later}",)
     site.check(data="old", submissions=1, safety=True)
 
 

@@ -391,7 +391,8 @@ def test_a_backup_of_before_a_rekey_needs_a_word_of_its_own() -> None:
     with site.flow(force=True, accept_other_keys=True) as flow:
         proposal = flow.prove()
         assert proposal.other_keys
-        keys = "afterwards the unseal keys from the time of the backup open it, and NOT today's"
+        keys = "afterwards the unseal keys from the time of the backup open it; whether they are today's"
+        keys += " is not known"  # a rotation of the root key looks the same
         assert f"keys:       {keys}" in proposal.lines()
         restored = flow.carry_out(proposal)
     assert restored.next_steps[0] == (

@@ -13,6 +13,7 @@ DOCS = Path(__file__).parents[3] / "docs"
 PAGE = (DOCS / "how-to/disaster-recovery.md").read_text(encoding="utf-8")
 BLOCKS = blocks_of(PAGE)
 FILL_IN = "1. Fill this in"
+SURVIVOR = "Most servers are gone"
 RESTORE_ASKED = "to go on (anything else ends it):"
 TOKEN_ASKED = "Token (will be hidden): "
 KEY_ASKED = "Key (will be hidden): "

@@ -6,7 +6,8 @@ import os
 import shutil
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -25,8 +26,24 @@ KNOWN = "secret/known"
 OLD, BAD = {"whose": "of-before-the-disaster"}, {"whose": "changed-by-mistake"}
 
 
+@contextmanager
+def audited(cluster: RaftCluster, folder: Path) -> Iterator[str]:
+    """Run the cluster with an audit log in this folder. Yields what its configuration has for that."""
+    folder.mkdir()
+    log = folder / "audit.log"
+    block = f'audit "file" "main" {{\n  options {{\n    file_path = "{log}"\n  }}\n}}'
+    block = block if cluster.program.is_openbao else ""
+    for node in cluster.nodes:
+        with (node.folder / "server.hcl").open("a") as configuration:
+            configuration.write(f"{block}\n")
+    with cluster:
+        if not block:
+            cluster.ask("PUT", "sys/audit/main", {"type": "file", "options": {"file_path": str(log)}})
+        yield block
+
+
 class OldCluster:
-    """The original: a server with several unseal keys, a document, and a good backup.
+    """The original: a server with several unseal keys, an audit device, a document, and a good backup.
 
     `seal`: the stanza of an automatic seal; the one key is a recovery key then. `fill` writes more data.
     """
@@ -43,7 +60,11 @@ class OldCluster:
     ) -> None:
         self.site, self.place = site, place
         self.document = site.documents / f"{NAME}.yaml"
-        with RaftCluster(folder / "old", binary, seal=seal) as cluster:
+        self.audit_folder = folder / "audit"
+        cluster = RaftCluster(folder / "old", binary, seal=seal)
+        with audited(cluster, self.audit_folder) as audit:
+            #: What a new server's configuration must bring along.
+            self.blocks = f"{seal}\n{audit}\n"
             cluster.write_secret("known", OLD)
             fill(cluster)
             self.keys = [cluster.unseal_key] if seal else _rekey(cluster)[:THRESHOLD]
@@ -131,6 +152,11 @@ class Machine:
         """Wait until the known secret has this value."""
         asked = f"bao kv get {KNOWN}"
         wait_until(what, lambda: value in self.terminal.paste(asked).printed, seconds=60, every=1)
+
+    def bring_along(self, blocks: str) -> None:
+        """Add blocks of the old configuration to the new one."""
+        with (self.work / "server.hcl").open("a") as configuration:
+            configuration.write(blocks)
 
     def copy_from(self, other: Machine, names: Sequence[str]) -> None:
         """Files that a person copies here from another machine."""

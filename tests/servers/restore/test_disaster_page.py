@@ -1,11 +1,12 @@
 """docs/how-to/disaster-recovery.md, pasted block by block as by a person without other knowledge.
 
-Every block of commands runs here, or in `cluster/commands/test_disaster_document`, or has a reason not to.
+Every block of commands runs here, in `test_standbys`, or in `cluster/commands/test_disaster_document`.
 """
 
 from __future__ import annotations
 
 import re
+import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import Block, blocks_of, not_printed
+from tests.harness.process import wait_until
 from tests.servers.places import BucketPlace
 from tests.servers.program import Site
 from tests.servers.restore.disaster_person import (
@@ -21,6 +23,7 @@ from tests.servers.restore.disaster_person import (
     KEY_ASKED,
     PAGE,
     RESTORE_ASKED,
+    SURVIVOR,
     TOKEN_ASKED,
     Person,
     blocks_below,
@@ -65,7 +68,7 @@ def test_the_page_brings_a_cluster_back(world: World, server_name: str) -> None:
     restore_a_file(world)
     adopt_unproven(world)
     change_keys(world, "rekey" if server_name == VAULT else "rotate-keys")
-    everything = {block.name for block in BLOCKS if block.heading != ON_KUBERNETES}
+    everything = {block.name for block in BLOCKS if block.heading not in (ON_KUBERNETES, SURVIVOR)}
     assert everything - world.person.pasted == set()
 
 
@@ -93,12 +96,21 @@ def bring_back(world: World) -> None:
     person.paste(machine, "3. Prove it", 1)
     person.paste(machine, "4. A new server", 1)
     person.paste(machine, "4. A new server", 2)
+    machine.bring_along(old.blocks)
+    person.paste(machine, "4. A new server", 3)
     person.paste(machine, "5. Throw-away keys", 1)
     person.paste(machine, "6. Restore", 1, (RESTORE_ASKED, machine.values["CLUSTER"]))
+    forgotten = not old.blocks.strip()  # Vault's devices are in its data, so nothing has failed so far
+    if forgotten:
+        shutil.rmtree(old.audit_folder)
+        old.audit_folder.touch()  # even root cannot create the folder now
     person.paste(machine, UNSEAL, 1)
     for key in old.keys:
         printed = person.paste(machine, UNSEAL, 2, (KEY_ASKED, key))
     assert not_printed("Sealed false", printed) == [], printed
+    if forgotten:
+        mend_audit_folder(world)
+    person.paste(machine, UNSEAL, 3)
     heading = "No login of that time"
     questions = [f"Unseal key {number} of {len(old.keys)}" for number in range(1, len(old.keys) + 1)]
     person.paste(machine, heading, 1, *zip(questions, old.keys, strict=True))
@@ -106,7 +118,23 @@ def bring_back(world: World) -> None:
     assert_old_data(world)
     machine.terminal.paste("bao token revoke -self")
     person.paste(machine, "8. Log in, and look", 1, (TOKEN_ASKED, old.token))
+    logged = (old.audit_folder / "audit.log").stat().st_size
     assert_old_data(world)
+    person.paste(machine, "8. Log in, and look", 3, prints="main/ file")
+    assert (old.audit_folder / "audit.log").stat().st_size > logged
+
+
+def mend_audit_folder(world: World) -> None:
+    """The server is unsealed, but never active. The program suggests why, and the log says it."""
+    terminal, look = world.first.terminal, "grep ERROR server.log | tail"
+    assert f"`{look}`" in PAGE
+    folder = str(world.old.audit_folder)
+    wait_until("the error", lambda: folder in terminal.paste(look).printed, seconds=60, every=1)
+    tried = terminal.paste(f"{blocks_below('6. Restore')[0].text} --yes --wait 15s").printed
+    assert "no leader after" in tried
+    assert "unable to finish its start" in tried
+    world.old.audit_folder.unlink()
+    world.old.audit_folder.mkdir()
 
 
 def more_servers(world: World) -> None:
@@ -115,6 +143,8 @@ def more_servers(world: World) -> None:
     person.fill_in(other)
     other.copy_from(machine, ("tls.crt", "tls.key", "ca.crt"))
     person.paste(other, "4. A new server", 2)
+    other.bring_along(world.old.blocks)
+    person.paste(other, "4. A new server", 3)
     person.paste(other, "9. More servers", 1)
     for key in world.old.keys:
         person.paste(other, "9. More servers", 2, (KEY_ASKED, key))
@@ -128,14 +158,17 @@ def backups_again(world: World) -> None:
     person, machine, old = world.person, world.first, world.old
     old.correct_document(machine.address, machine.work / "ca.crt")
     assert len(old.backups()) == 1
-    person.paste(machine, "10. Backups again", 1)
+    assert "share this folder" not in person.paste(machine, "10. Backups again", 1)
     assert len(old.backups()) == 2
+    checked = machine.terminal.paste('bao-backup check --config "$DOCUMENT" --cluster "$CLUSTER"').printed
+    assert "3 backups there" in checked
+    assert "share this folder" not in checked
     person.paste(machine, "11. Clean up", 1)
     assert not (machine.work / "throw-away").exists()
 
 
 def undo_one_change(world: World) -> None:
-    """Into the running cluster of two servers, with the same keys; no unsealing is needed."""
+    """Into the running cluster of two servers, with the same keys."""
     person, machine, heading = world.person, world.first, "Only one bad change"
     before = a_second_later()
     printed = machine.terminal.paste(f"bao kv put {machine.values['KNOWN']} whose={BAD['whose']}").printed
@@ -144,7 +177,9 @@ def undo_one_change(world: World) -> None:
     person.paste(machine, heading, 1)
     person.paste(machine, heading, 2, (TOKEN_ASKED, world.old.token))
     person.paste(machine, heading, 3)
-    person.paste(machine, heading, 4, (RESTORE_ASKED, machine.values["CLUSTER"]))
+    printed = person.paste(machine, heading, 4, (RESTORE_ASKED, machine.values["CLUSTER"]))
+    # The page's token may not list the members, and the document names one address.
+    assert ("\nrestart the standbys vault-1 (" in printed) == bool(world.old.blocks.strip()), printed
     assert_old_data(world)
 
 

@@ -84,7 +84,7 @@ class OtherKeysError(RestoreError):
 
 
 class OtherSealError(OtherKeysError):
-    """The seal in the server's configuration does not open the backup: the server would never start again."""
+    """The seal in the server's configuration does not open the backup: it would not start with that seal."""
 
     reason = "OtherSeal"
     default_hint = (

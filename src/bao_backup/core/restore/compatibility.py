@@ -19,6 +19,8 @@ from bao_backup.core.snapshot.inventory import version_order
 
 #: In seconds. By default, a server reads a request for 30 s (docs/decisions/0011-how-a-restore-ends.md).
 LONG_TO_READ = 20.0
+CONFIGURE_SEAL = "its configuration must have the seal of the backup before it starts again (none for shamir)"
+_REFUSED = "the server will refuse it"
 _ENTERPRISE = "+ent"
 _SERIES = (
     "restore into a server of that version or a newer one: an older server takes it by force, and can never "
@@ -161,14 +163,15 @@ def compare_seals(
         return (f"the snapshot does not tell its seal; the server's is {server.describe()}",)
     both = f"the backup's seal is {inventory.seal_in_words}, the server's is {server.describe(server_keys)}"
     if not needs_other_seal(inventory, server, server_keys):
-        same = server.automatic or inventory.seal == server
-        return () if same else (f"{both}: after the restore it is unsealed with the backup's keys",)
+        if server.automatic or inventory.seal == server:
+            return ()
+        then = "after the restore it is unsealed with the backup's keys" if force else _REFUSED
+        return (f"{both}: {then}",)
     if not force:
-        return (f"{both}: the server will refuse it",)
-    step = "its configuration must have the seal of the backup before it starts again (none for shamir)"
+        return (f"{both}: {_REFUSED}",)
     if not accepted:
-        raise OtherSealError(f"restore into {leader.address}", f"{both}: {step}")
-    return (f"{both}: {step}",)
+        raise OtherSealError(f"restore into {leader.address}", f"{both}: {CONFIGURE_SEAL}")
+    return (f"{both}: {CONFIGURE_SEAL}",)
 
 
 def compare_clusters(receipt: Receipt | None, leader: Leader, *, own: bool, force: bool) -> tuple[str, ...]:
@@ -176,7 +179,7 @@ def compare_clusters(receipt: Receipt | None, leader: Leader, *, own: bool, forc
     if receipt is None:
         return ("it has no receipt: only its own checksums prove it, and its cluster is unknown",)
     there = receipt.cluster
-    if there.id and leader.cluster_id and there.id != leader.cluster_id:
+    if is_foreign(receipt, leader):
         words = f"it is of another cluster ({there.namespace}/{there.name}, id {there.id})"
         refused = "a server with other keys is likely to refuse it without force: true (--force)"
         return (words if force else f"{words}: {refused}",)
@@ -200,8 +203,28 @@ def compare_members(
     return (f"the nodes in the snapshot ({named}) must be gone, or out of reach of the cluster's own",)
 
 
+def is_foreign(receipt: Receipt | None, leader: Leader) -> bool:
+    """Whether the backup is known to be of another cluster than the server's."""
+    ids = {receipt.cluster.id if receipt else "", leader.cluster_id}
+    return len(ids - {""}) == 2
+
+
+def unseal_keys_differ(inventory: Inventory, server: Seal, receipt: Receipt | None, leader: Leader) -> bool:
+    """Whether another key generation is certain to mean other unseal keys.
+
+    OpenBao's `sys/rotate/root` makes a new generation, and keeps the unseal keys.
+    """
+    return is_foreign(receipt, leader) or inventory.seal not in (None, server)
+
+
 def compare_keys(
-    contents: Contents, server_keys: str, receipt: Receipt | None, leader: Leader, *, accepted: bool
+    contents: Contents,
+    server_keys: str,
+    receipt: Receipt | None,
+    leader: Leader,
+    *,
+    seal: Seal,
+    accepted: bool,
 ) -> tuple[str, ...]:
     """Warnings about the unseal keys that are valid after a forced restore.
 
@@ -210,6 +233,7 @@ def compare_keys(
         server_keys: the key generation of the server's data. Empty if it is unknown.
         receipt: of the backup.
         leader: of the server.
+        seal: the server's.
         accepted: somebody said that the keys of the backup's time are at hand.
 
     Raises OtherKeysError if the backup is from this cluster, but from before a rekey: the server would
@@ -224,10 +248,18 @@ def compare_keys(
         )
     if backup == server_keys:
         return ()
-    words = "afterwards only the unseal keys of the time of the backup open the server, and not today's"
+    words, since = (
+        "afterwards only the unseal keys of the time of the backup open the server",
+        "a rekey since",
+    )
+    if unseal_keys_differ(contents.inventory, seal, receipt, leader):
+        words += ", and not today's"
+    else:
+        words += "; they are today's only if nothing but the root key was rotated since"
+        since += ", or a rotation of the root key"
     same = receipt is not None and bool(leader.cluster_id) and receipt.cluster.id == leader.cluster_id
     if same and not accepted:
-        why = f"it is of a time with other unseal keys (a rekey since): {words}"
+        why = f"it is of a time with other keys ({since}): {words}"
         raise OtherKeysError(f"restore into {leader.address}", why)
     return (words,)
 

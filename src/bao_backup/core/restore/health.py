@@ -99,6 +99,8 @@ class Submitted(Value, frozen=True, kw_only=True):
     #: Whether the restore was forced, and the backup's unseal keys differ or are unknown. Only such a restore
     #: seals the server.
     seals: bool = False
+    #: The backup's automatic seal with its key, for people. Empty if unseal keys open the backup.
+    automatic_seal: str = ""
     #: The expiry of the marker, by the run's monotonic clock. Until then, only other data lacks it. 0 without
     #: a marker.
     marker_until: float = 0.0

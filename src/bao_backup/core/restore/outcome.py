@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.restore.compatibility import CONFIGURE_SEAL
 from bao_backup.core.restore.evidence import Evidence
 from bao_backup.core.restore.health import HealthSample, Submitted
 from bao_backup.core.restore.preconditions import MARKER_PATH
-from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.restore.standbys import headline, restart_steps
+from bao_backup.core.server.nodes import NodeState, StaleStandbys
 
 #: The command that finds out later; its other options are those of the restore.
 FIND_OUT = "bao-backup restore --find-out"
@@ -19,18 +21,32 @@ _GONE = (
 )
 
 
-def next_steps(sample: HealthSample, *, other_keys: bool) -> tuple[str, ...]:
-    """The steps that remain for a person once the server has the backup's data.
+def next_steps(
+    sample: HealthSample,
+    *,
+    other_keys: bool,
+    automatic: bool = False,
+    other_seal: bool = False,
+    stale: StaleStandbys | None = None,
+) -> tuple[str, ...]:
+    """The steps that remain for a person once the server has the backup's data, the most urgent first.
 
     Args:
         sample: the nodes at the end.
         other_keys: the unseal keys of the backup's time differ from those before the restore.
+        automatic: the backup has an automatic seal.
+        other_seal: the servers have another kind of seal than the backup.
+        stale: the standbys that need a restart.
     """
     sealed = [node.address for node in sample.nodes if node.state is NodeState.SEALED]
     keys = "the unseal keys of the time of the backup"
     unseal = (f"unseal {', '.join(sealed)} with {keys}",) if sealed else ()
+    if sealed and automatic:
+        unseal = (f"restart {', '.join(sealed)}: it is sealed, and unseals itself with the backup's seal",)
+    configure = (f"on each server, {CONFIGURE_SEAL}",) if other_seal else ()
+    first = (headline(stale), *configure, *restart_steps(stale)) if stale else configure
     count = (f"from the next start on only {keys} open the server: keep them, or rekey now",)
-    return (*unseal, *(count if other_keys else ()), _GONE)
+    return (*first, *unseal, *(count if other_keys else ()), _GONE)
 
 
 def doubts(evidence: Evidence) -> tuple[str, ...]:
@@ -43,6 +59,17 @@ def sealed_error(
 ) -> RestoreSealedError | RestoreUnknownError:
     """The error for a restore after which every node is sealed."""
     seen = sample.describe()
+    if submitted.seals and submitted.automatic_seal:
+        cure = (
+            f"give every server the seal of the backup ({submitted.automatic_seal}) with the very key of that"
+            " time, and restart it; recovery keys do not replace that key"
+        )
+        if submitted.accepted:
+            doing = f"the server has the backup, but lacks the key of its seal ({submitted.automatic_seal})"
+            hint = f"{cure}; do not restore again; if it stays sealed, its log says why"
+            return RestoreSealedError(doing, seen, hint=hint)
+        hint = f"start every server again; if it stays sealed, {cure}; then {_FIND_OUT}"
+        return RestoreUnknownError(doing, f"the server's answer was lost; {seen}", hint=hint)
     if submitted.seals and submitted.accepted:
         # It begins with the good outcome: many people read this on their worst day.
         return RestoreSealedError(

@@ -91,7 +91,8 @@ def decide_safety(
 def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
     """A warning for each unavailable node."""
     return tuple(
-        f"{node.address} is unavailable ({node.description or node.state.value}): it follows when it is back"
+        f"{node.address} is unavailable ({node.description or node.state.value}): it gets the restored data"
+        " only when it is an unsealed member again"
         for node in nodes
         if node.state not in {NodeState.ACTIVE, NodeState.STANDBY}
     )

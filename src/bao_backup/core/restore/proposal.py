@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.restore.compatibility import snapshot_version
+from bao_backup.core.restore.compatibility import is_foreign, snapshot_version, unseal_keys_differ
 from bao_backup.core.restore.preconditions import restore_path
-from bao_backup.core.server.nodes import Leader, Node
+from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.contents import Contents, Seal
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words, size_in_words, time_in_words
@@ -34,6 +34,8 @@ class Proposal(Value, frozen=True, kw_only=True):
     server_keys: str = ""
     #: The location of the safety backup: "s3://bucket/prefix". Empty: there is none.
     safety: str = ""
+    #: The standbys that will need a restart. None if there are none, or if every server will need one.
+    stale_standbys: StaleStandbys | None = None
     #: What a person should know before the confirmation.
     warnings: tuple[str, ...] = ()
 
@@ -74,16 +76,23 @@ class Proposal(Value, frozen=True, kw_only=True):
 
     @property
     def keys_in_words(self) -> str:
-        """Name the unseal keys that open the server afterwards."""
+        """Name the keys that open the server afterwards. Without force, it refuses a backup of others."""
         inventory = self.contents.inventory
-        if inventory.seal is not None and inventory.seal.automatic:
-            return f"afterwards the key of its seal opens it ({inventory.seal_in_words})"
+        recovery = "the recovery keys are those from the time of the backup"
+        if not self.seals and self.seal.automatic:
+            return f"afterwards today's seal opens it, as before; {recovery}"
+        if not self.seals:
+            return "afterwards today's unseal keys open it, as before"
+        if inventory.seal is None:
+            return "afterwards the keys from the time of the backup open it; which they are is not known"
+        if inventory.seal.automatic:
+            same_kind = inventory.seal.type == self.seal.type
+            today = "; whether today's seal has that key is not known" if same_kind else ", and NOT today's"
+            return f"afterwards the backup's seal opens it ({inventory.seal_in_words}){today}; {recovery}"
         of_backup = "afterwards the unseal keys from the time of the backup open it"
-        if self.other_keys:
+        if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
             return f"{of_backup}, and NOT today's"
-        if self.seals:
-            return f"{of_backup}; whether they are today's is not known"
-        return "afterwards today's unseal keys open it, as before"
+        return f"{of_backup}; whether they are today's is not known"
 
     def lines(self) -> tuple[str, ...]:
         """Describe the restore for a log, one fact per line, warnings last."""
@@ -103,6 +112,25 @@ class Proposal(Value, frozen=True, kw_only=True):
             f"sent to:    {self.path}",
             *(f"warning:    {warning}" for warning in self.warnings),
         )
+
+
+def seal_afterwards(proposal: Proposal) -> Seal:
+    """The seal that opens the server after the restore."""
+    return (proposal.contents.inventory.seal if proposal.force else None) or proposal.seal
+
+
+def unseal_with(proposal: Proposal) -> str:
+    """The keys that people must enter when a node starts after the restore. Empty: it unseals itself."""
+    if seal_afterwards(proposal).automatic:
+        return ""
+    return "the unseal keys of the time of the backup" if proposal.seals else "today's unseal keys"
+
+
+def ends_sealed(proposal: Proposal) -> bool:
+    """Whether every server will seal itself: it lacks the keyring of another cluster, and cannot get it."""
+    seal = seal_afterwards(proposal)
+    opens_itself = seal.automatic and seal.type == proposal.seal.type
+    return proposal.seals and not opens_itself and is_foreign(proposal.receipt, proposal.leader)
 
 
 class CompletedRestore(Value, frozen=True, kw_only=True):
@@ -127,3 +155,5 @@ class CompletedRestore(Value, frozen=True, kw_only=True):
     #: The next steps for a person.
     next_steps: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    #: The standbys that answer with old policies and mounts until they are restarted.
+    stale_standbys: StaleStandbys | None = None

@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
 from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.server.nodes import StaleStandbys
 from bao_backup.core.values import Moment, Value
 
 
@@ -70,6 +71,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     expiries: tuple[Expiry, ...] = ()
     #: For a restore: the key of the safety backup.
     safety_key: str = ""
+    #: For a restore: the standbys that answer with old policies and mounts until they are restarted.
+    stale_standbys: StaleStandbys | None = None
     #: For a drill: the measured recovery time.
     recovery_seconds: float = 0.0
     #: Who ran it: "system:serviceaccount:vault:prod-backup-serviceaccount", or "alice@host".

@@ -13,6 +13,7 @@ from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
+from bao_backup.core.server.nodes import StaleStandbys
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
 
 if TYPE_CHECKING:  # only restores load it
@@ -77,14 +78,16 @@ def succeeded(
 
 def restored(done: CompletedRestore) -> Result:
     """The result of a successful restore. Size, digest and Raft position are those of the snapshot."""
+    urgent = 1 if done.stale_standbys else 0
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RestoreSucceeded",
         message="; ".join(
             (
+                *done.next_steps[:urgent],
                 f"{done.key} is restored to {done.namespace}/{done.name}",
                 f"{done.leader.address} {done.evidence}",
-                *done.next_steps,
+                *done.next_steps[urgent:],
             )
         ),
         exit_code=0,
@@ -100,6 +103,7 @@ def restored(done: CompletedRestore) -> Result:
         server_version=done.leader.version,
         warnings=done.warnings,
         safety_key=done.safety_key,
+        stale_standbys=done.stale_standbys,
     )
 
 
@@ -192,6 +196,7 @@ def _shortened(result: Result, room: _Room) -> Result:
         cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _LONGEST_NAME else "",
         by=_cut(result.by, _LONGEST_NAME),
         retention=retention,
+        stale_standbys=_few_standbys(result.stale_standbys, room),
         keys=_short_proof(result.keys, room),
         expiries=result.expiries if room.lines else result.expiries[:1],
         warnings=(*warnings, f"and {missing} more") if missing else warnings,
@@ -201,6 +206,17 @@ def _shortened(result: Result, room: _Room) -> Result:
 def _short_proof(keys: KeysProof | None, room: _Room) -> KeysProof | None:
     """The proof, without the key of the opened backup if that is too long."""
     return replace(keys, key="") if keys is not None and _size(keys.key) > room.line else keys
+
+
+def _few_standbys(stale: StaleStandbys | None, room: _Room) -> StaleStandbys | None:
+    """The first standbys that fit. They get more room than the message, which can be made from them."""
+    if stale is None:
+        return None
+    nodes = stale.nodes
+    while nodes and len(msgspec.json.encode(nodes)) > (room.message + 1000 if room.lines else 0):
+        nodes = nodes[:-1]
+    more = None if stale.more is None else stale.more + len(stale.nodes) - len(nodes)
+    return replace(stale, nodes=nodes, more=more)
 
 
 def _whole_key(key: str) -> str:

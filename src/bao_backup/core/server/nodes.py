@@ -76,6 +76,24 @@ class Standby(Value, frozen=True, kw_only=True, omit_defaults=False):
         return f"{self.name} ({', '.join(facts)})" if facts else self.name
 
 
+class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The standbys that need a restart after a restore, in an order that keeps the quorum."""
+
+    nodes: tuple[Standby, ...]
+    #: How many further ones were left out to save space. None: the login may not learn the members.
+    more: int | None = 0
+    #: The keys that unseal a node after its restart, for people. Empty: it unseals itself.
+    unseal_with: str = ""
+    #: The Kubernetes namespace of the servers. Empty if they are not known to run there.
+    namespace: str = ""
+
+    @property
+    def names(self) -> str:
+        """All of them, for people."""
+        rest = " and any other" if self.more is None else f" and {self.more} more" if self.more else ""
+        return ", ".join(node.describe() for node in self.nodes) + rest
+
+
 class OwnAnswer(NamedTuple):
     """One node's answer to a read that it may not forward. 307: only the leader serves it."""
 

@@ -21,7 +21,8 @@ def describe_sharing(store: Readable, backups: Iterable[StoredBackup]) -> str:
     for backup in backups:
         with suppress(BaoBackupError):
             receipts.append(read_receipt(store, backup.key))
-    ids = {receipt.cluster.id for receipt in receipts} - {""}
+    # A safety backup holds whatever a restore overwrote, such as the empty server of a recovery.
+    ids = {each.cluster.id for each in receipts if each.trigger is not Trigger.PRE_RESTORE} - {""}
     if len(ids) > 1:
         names = " and ".join(sorted(ids))
         return f"the clusters {names} share this folder: give each a name or a pathPrefix of its own"

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from bao_backup.core.errors.server import SnapshotDeniedError
 from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.core.restore.standby_check import Undone, find_undone
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import INPUT_SIZE, ArchiveReader
 from bao_backup.core.snapshot.record_comparison import RecordComparison, compare_records
@@ -80,6 +81,15 @@ def compare_with_server(
         return compare_records(
             read_records(server()), read_records(ours), read_records(former) if before else None
         )
+
+
+def compare_stored(before: StoredSnapshot, backup: StoredSnapshot, cancellation: Cancellation) -> Undone:
+    """What a restore of the backup changed. Raises StorageError, ArchiveError, InterruptedRunError."""
+    with (
+        closing(_ahead(before.chunks, cancellation)) as former,
+        closing(_ahead(backup.chunks, cancellation)) as ours,
+    ):
+        return find_undone(read_records(former), read_records(ours))
 
 
 class ServerKeys(NamedTuple):

@@ -6,20 +6,29 @@ Changes nothing but the login, which is obtained and revoked.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import PRE_RESTORE_KIND
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError
+from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.restore.neighbours import describe_likeness
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.core.server.nodes import Leader
+from bao_backup.core.restore.standby_check import Freshness, NodeCheck, Undone
+from bao_backup.core.restore.standbys import in_restart_order, namespace_of_servers, standbys_serve_reads
+from bao_backup.core.server.nodes import Leader, StaleStandbys
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.catalog.read import Readable
-from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server
+from bao_backup.flows.restore.compare import StoredSnapshot, compare_stored, compare_with_server
 from bao_backup.flows.restore.neighbours import Neighbours, Rival, time_of
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
+from bao_backup.flows.restore.standbys import check_nodes
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
 
@@ -37,6 +46,10 @@ class FindOutResult(Value, frozen=True, kw_only=True):
     location: str
     leader: Leader
     comparison: RecordComparison
+    #: Whether each node answers with that data. Empty for one node, and where standbys serve no reads.
+    nodes: tuple[NodeCheck, ...] = ()
+    #: The nodes that are stale, with what their restart needs.
+    stale_standbys: StaleStandbys | None = None
     #: Why the login was not revoked, which records differ, and which neighbours were not compared.
     warnings: tuple[str, ...] = ()
 
@@ -90,14 +103,64 @@ def find_out(
         ask = before is not None and comparison.origin is not DataOrigin.BEFORE
         return leader, comparison, neighbours.find_rival(compare_with) if ask else None
 
+    def check() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
+        leader = bao.find_leader()
+        server.login.ensure(leader)
+        undone = partial(_find_undone, backup, before, source, stored.key, context)
+        nodes = check_nodes(bao, leader, undone, context.cancellation)
+        return nodes, _to_restart(bao, leader, nodes)
+
+    nodes: tuple[NodeCheck, ...] = ()
+    stale, unchecked = None, ""
     try:
         leader, comparison, rival = server.retry(compare)
+        if standbys_serve_reads(leader) and comparison.origin is not DataOrigin.BEFORE:
+            try:
+                nodes, stale = server.retry(check)
+            except (LeaderError, LeaderLostError, LoginError) as error:
+                unchecked = f"the standbys are not checked: {error.doing}: {error.why}"
     finally:
         why = server.login.release(may_be_gone=False)
+    if rival is not None or comparison.origin is DataOrigin.UNKNOWN:  # no result will carry them
+        for line in filter(None, (*(each.describe() for each in nodes), unchecked)):
+            context.reporter.report(line)
     _raise_unless_backup(f"compare {leader.address} with {location}", comparison, rival)
-    warnings = (why and f"the login token was not revoked: {why}", comparison.doubt, *neighbours.warnings)
+    unrevoked = why and f"the login token was not revoked: {why}"
     return FindOutResult(
-        location=location, leader=leader, comparison=comparison, warnings=tuple(filter(None, warnings))
+        location=location,
+        leader=leader,
+        comparison=comparison,
+        nodes=nodes,
+        stale_standbys=stale,
+        warnings=tuple(filter(None, (unrevoked, unchecked, comparison.doubt, *neighbours.warnings))),
+    )
+
+
+def _find_undone(
+    backup: StoredSnapshot, before: StoredSnapshot | None, store: Readable, key: str, context: RunContext
+) -> Undone | None:
+    """What the restore changed, by the given safety backup or else the newest one. None without one."""
+    try:
+        if before is None and store.location:
+            prefix = key.rpartition("/")[0]
+            backups = catalogue(store.list(prefix), prefix)
+            newest = next((each for each in backups if each.kind == PRE_RESTORE_KIND), None)
+            if newest is not None and newest.key != key:
+                before = StoredSnapshot(store, store.head(newest.key))
+        return compare_stored(before, backup, context.cancellation) if before else None
+    except (StorageError, VerificationError) as error:
+        context.reporter.report(f"the safety backup cannot be read: {error.doing}: {error.why}")
+        return None
+
+
+def _to_restart(bao: Bao, leader: Leader, nodes: Sequence[NodeCheck]) -> StaleStandbys | None:
+    stale = in_restart_order(each.node for each in nodes if each.state is Freshness.STALE)
+    if not stale:
+        return None
+    return StaleStandbys(
+        nodes=stale,
+        unseal_with="" if bao.seal(leader).automatic else "the unseal keys of the time of the backup",
+        namespace=namespace_of_servers([each.node.address for each in nodes], ""),
     )
 
 

@@ -80,7 +80,9 @@ def propose(
         backup.contents.inventory, seal, keys.seal_keys, leader, force=force, accepted=accepted
     )
     if force:
-        warnings += compare_keys(backup.contents, keys.generation, backup.receipt, leader, accepted=accepted)
+        warnings += compare_keys(
+            backup.contents, keys.generation, backup.receipt, leader, seal=seal, accepted=accepted
+        )
     warnings += foreseen_doubts(may_read=may_read, may_mark=may(capabilities, MARKER_PATH, "update"))
     warnings += compare_members(backup.contents, backup.receipt, leader, nodes, force=force)
     warnings += absent_nodes(nodes)

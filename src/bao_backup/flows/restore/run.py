@@ -21,8 +21,16 @@ from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.restore.compatibility import slow_source
 from bao_backup.core.restore.outcome import doubts, next_steps
 from bao_backup.core.restore.preconditions import absent_nodes
-from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.restore.proposal import (
+    CompletedRestore,
+    Proposal,
+    ends_sealed,
+    seal_afterwards,
+    unseal_with,
+)
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.restore.standbys import IF_ANY, forecast, namespace_of_servers, standbys_serve_reads
+from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.blocks import BLOCK
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.restore.compare import StoredSnapshot
@@ -32,6 +40,7 @@ from bao_backup.flows.restore.propose import propose
 from bao_backup.flows.restore.safety_backup import SafetyBackup
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
+from bao_backup.flows.restore.standbys import Membership, find_stale, read_membership
 from bao_backup.flows.restore.submit import Submission
 from bao_backup.flows.restore.watch import RestoreFinding, watch_until_known
 from bao_backup.flows.run_context import RunContext
@@ -81,6 +90,8 @@ class RestoreFlow:
         self._doing = f"restore {settings.namespace}/{settings.name}"
         self._started = context.clock.now()
         self._warnings: tuple[str, ...] = ()
+        #: Of a cluster whose standbys may serve reads. Read first: the restore may end the login.
+        self._membership: Membership | None = None
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
 
@@ -130,14 +141,40 @@ class RestoreFlow:
         took = clock.monotonic() - begun
         self.key = backup.stored.key
         place, cancellation = self._safety.place, self._context.cancellation
-        proposal = self._server.retry(
-            lambda: propose(self._settings, backup, self._server, place, cancellation)
-        )
+
+        def check_server() -> Proposal:
+            proposal = propose(self._settings, backup, self._server, place, cancellation)
+            if standbys_serve_reads(proposal.leader) and len(proposal.members or ()) != 1:
+                self._membership = read_membership(self._server.bao, proposal.leader, cancellation)
+            return proposal
+
+        proposal = self._server.retry(check_server)
         others = self._source.check_clusters(backup, proposal.leader.cluster_id)
         proposal = replace(proposal, warnings=(*proposal.warnings, *others))
         self._warn(proposal.warnings)
-        # Only the proposal contains the warning about a slow source: later the server's answer counts.
-        return replace(proposal, warnings=(*proposal.warnings, *slow_source(took)))
+        stale = None if ends_sealed(proposal) else self._find_stale(proposal, proposal.leader, proposal.nodes)
+        # Only the proposal has these: later the server's answer counts.
+        forecasts = (*slow_source(took), *([forecast(stale)] if stale else []))
+        return replace(proposal, stale_standbys=stale, warnings=(*self.warnings, *forecasts))
+
+    def _find_stale(
+        self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...]
+    ) -> StaleStandbys | None:
+        """The standbys that need a restart. Warns instead if it is unknown whether there are any."""
+        known, settings = self._membership, self._settings
+        if known is None:
+            return None
+        found = find_stale(self._server.bao, leader, nodes, known)
+        if not found:
+            self._warn(() if known.members else (IF_ANY,))
+            return None
+        of_job = settings.namespace if settings.restore else ""
+        return StaleStandbys(
+            nodes=found,
+            more=0 if known.members else None,
+            unseal_with=unseal_with(proposal),
+            namespace=namespace_of_servers([node.address for node in nodes], of_job),
+        )
 
     # --- the second step ----------------------------------------------------------------------
 
@@ -189,7 +226,8 @@ class RestoreFlow:
         assert leader is not None  # noqa: S101 - a settled one
         self._warn(absent_nodes(found.sample.nodes))
         self.release()
-        contents = proposal.contents
+        contents, seal = proposal.contents, seal_afterwards(proposal)
+        stale = self._find_stale(proposal, leader, found.sample.nodes)
         return CompletedRestore(
             namespace=self._settings.namespace,
             name=self._settings.name,
@@ -203,7 +241,14 @@ class RestoreFlow:
             finished=self._context.clock.now(),
             safety_key=self.safety_key,
             evidence=found.evidence.text,
-            next_steps=next_steps(found.sample, other_keys=proposal.other_keys),
+            next_steps=next_steps(
+                found.sample,
+                other_keys=proposal.other_keys,
+                automatic=seal.automatic,
+                other_seal=seal.type != proposal.seal.type,
+                stale=stale,
+            ),
+            stale_standbys=stale,
             warnings=self.warnings,
         )
 

@@ -59,8 +59,14 @@ class Submission:
             report("the server accepted the snapshot")
         else:
             report("the server's answer was lost: finding out whether it applied the snapshot")
+        inventory = proposal.contents.inventory
         return Submitted(
-            before=before, leader=leader, accepted=accepted, seals=proposal.seals, marker_until=marker_until
+            before=before,
+            leader=leader,
+            accepted=accepted,
+            seals=proposal.seals,
+            automatic_seal=inventory.seal_in_words if inventory.seal and inventory.seal.automatic else "",
+            marker_until=marker_until,
         )
 
     def _prepare(self, proposal: Proposal, watch_seconds: float) -> tuple[Leader, HealthSample, float]:

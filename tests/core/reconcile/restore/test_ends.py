@@ -11,6 +11,8 @@ from bao_backup.core.documents.status import OperationLock
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.reconcile.restore.decide import decide_restore
 from bao_backup.core.reconcile.restore.observed import StartRestore
+from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_result
+from bao_backup.core.server.nodes import StaleStandbys, Standby
 
 UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
 
@@ -409,3 +411,30 @@ def test_a_lock_that_was_refused_is_not_told_to_be_taken() -> None:
     assert world.told() == ["RestoreValidationStarted"]
     world.look()
     assert world.told() == ["RestoreValidationStarted", "OperationLockOverride"]
+
+
+@pytest.mark.parametrize("count", [2, 6, 40])
+def test_stale_standbys_are_told_once(count: int) -> None:
+    """In a condition with every command, and in one warning that an event has room for. The phase stays."""
+    hosts = [f"prod-{number}.prod.default.svc" for number in range(count)]
+    nodes = tuple(Standby(name=h[:7], address=f"https://{h}:8200", raft_address=f"{h}:8201") for h in hosts)
+    stale = StaleStandbys(nodes=nodes, unseal_with="today's unseal keys", namespace="default")
+    world = RestoreWorld()
+    sent = encode_result(replace(world.good(), message="long " * 900, stale_standbys=stale))
+    assert len(sent) <= LARGEST_RESULT
+    world.ask({"spec.source": {"key": KEY}})
+    world.look()
+    world.look()
+    world.end(stale_standbys=decode_result(sent).stale_standbys)
+    _, warning = decide_restore(world.seen(), world.time).events
+    assert (warning.reason, warning.warning) == ("StaleStandbys", True)
+    assert warning.message.startswith("restart the standbys prod-0")
+    assert len(warning.message) <= 1024
+    assert "kubectl -n default delete pod prod-1" in warning.message or "RestartRequired" in warning.message
+    world.look()
+    world.look()
+    assert world.status().phase is RestorePhase.COMPLETED
+    assert world.told().count("StaleStandbys") == 1
+    told = world.status().condition("RestartRequired").message
+    listed = told.count("delete pod")
+    assert listed == count if count < 10 else f"and {count - listed} more" in told

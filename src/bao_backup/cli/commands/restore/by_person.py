@@ -117,11 +117,11 @@ class PersonOrder(RestoreOrder):
         if safety_key:
             state = str(self.state) if self.state_given else ""
             back = way_back(self.source, self.choice, self.settings, safety_key, state)
+        asks = find_out(self.source, self.choice, self.settings, ended.result.key, safety_key)
         if ended.restored is not None:
-            return done_in_words(ended.result, ended.restored, back)
+            return done_in_words(ended.result, ended.restored, back, asks)
         if error is not None and ended.may_be_new:
             before = self.proposal.leader.cluster_name if self.proposal is not None else ""
-            asks = find_out(self.source, self.choice, self.settings, ended.result.key, safety_key)
             return may_be_new_in_words(error, before, safety_key, back, asks)
         if not safety_key:
             return []

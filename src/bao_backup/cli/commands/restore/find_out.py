@@ -17,7 +17,10 @@ from bao_backup.cli.selection.restore import (
     with_server_of_shell,
 )
 from bao_backup.cli.selection.waiting import retry_policy
+from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.restore.standby_check import Freshness
+from bao_backup.core.restore.standbys import headline, restart_steps
 from bao_backup.executor.restore import RestorePorts, stores_of
 from bao_backup.flows.restore.find_out import find_out as compare
 from bao_backup.flows.restore.server import RestoreRetryPolicy
@@ -65,7 +68,13 @@ def find_out(
         print_json(found)
         return
     held = found.comparison.describe()
-    write_out(f"{found.leader.address} holds the data of {found.location}: {held}")
+    lines = [f"{found.leader.address} holds the data of {found.location}: {held}"]
+    lines += (each.describe() for each in found.nodes)
+    if stale := found.stale_standbys:
+        lines += (f"next: {step}" for step in (headline(stale), *restart_steps(stale)))
+    if any(each.state is Freshness.NOT_CHECKED for each in found.nodes):
+        lines.append("next: restart each standby that is not checked, unless you did so after the restore")
+    write_out("\n".join(map(one_line, lines)))
 
 
 def _check(manager: ManagerSelection | None, given: Mapping[str, Any]) -> None:

@@ -30,6 +30,7 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.resolve.restore_job import restore_problems
+from bao_backup.core.restore.standbys import IF_ANY
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal
@@ -168,9 +169,12 @@ def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterat
         if name.startswith("expected"):
             yield f"which must have {name} {value}"
     if spec.get("force"):
-        yield "by force: also a backup with other unseal keys, which seals the server, or of a newer version"
+        yield "by force: also a backup with other keys, which may seal the server, or of a newer version"
     if spec.get("acceptOtherKeys"):
         yield "even if afterwards only other unseal keys than today's open the cluster"
+    cluster = found.document.spec
+    if cluster.connection is not None or cluster.replicas > 1:
+        yield f"warning: {IF_ANY}; without an automatic seal, each must then be unsealed"
     if spec.get("safetyBackup", True):
         yield "The old data is backed up first."
     else:

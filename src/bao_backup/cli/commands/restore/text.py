@@ -174,11 +174,14 @@ def _place(source: ClusterSelection) -> Sequence[str]:
     return ["--target", source.target, *folder] if source.target else folder
 
 
-def done_in_words(result: Result, done: CompletedRestore, back: Sequence[str]) -> list[str]:
-    """Describe a successful restore, its evidence, the next steps, and the way back."""
+def done_in_words(result: Result, done: CompletedRestore, back: Sequence[str], find_out: str) -> list[str]:
+    """Describe a successful restore, its evidence, the next steps, and the way back. Stale standbys lead."""
+    urgent = 1 if done.stale_standbys else 0
     return [
+        *map(one_line, done.next_steps[:urgent]),
         f"{result.key} is restored: {done.leader.address} leads, and {done.evidence}",
-        *(f"next: {step}" for step in done.next_steps),
+        *(f"next: {step}" for step in done.next_steps[urgent:]),
+        *[find_out] * urgent,
         *back,
     ]
 

@@ -28,7 +28,7 @@ from bao_backup.core.reconcile.restore.observed import (
     StartRestore,
 )
 from bao_backup.core.reconcile.restore.preflight import LOCKED, restore_preflight
-from bao_backup.core.reconcile.restore.run_ended import end_of_run, fail, lost
+from bao_backup.core.reconcile.restore.run_ended import end_of_run, fail, lost, restart_events
 
 #: A restore that waits is decided on again after so long, if nothing happens before.
 REQUEUE_AFTER = timedelta(seconds=60)
@@ -241,7 +241,8 @@ def _end(
     observed: ObservedRestore, status: RestoreStatus, event: RecordEvent, *actions: RestoreAction
 ) -> RestoreDecision:
     """End the restore. Its status is written before the lock is released."""
-    return RestoreDecision(status=status, events=(event,), lock=_released_lock(observed), actions=actions)
+    events = (event, *restart_events(status))
+    return RestoreDecision(status=status, events=events, lock=_released_lock(observed), actions=actions)
 
 
 def _finished(observed: ObservedRestore) -> RestoreDecision:

@@ -12,18 +12,22 @@ from bao_backup.core.documents.status import Condition, conditions_with
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
+from bao_backup.core.restore.standbys import headline, restart_steps
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import size_in_words
 
 #: The reason of a run that ended without a result.
 NO_RESULT = "NoResult"
+#: The condition of a restore that left stale standbys, and its reason. It stays: no manager asks the servers.
+RESTART_REQUIRED, STALE_STANDBYS = "RestartRequired", "StaleStandbys"
+_LONGEST_EVENT = 1000
 _NOT_KNOWN = f"it is unknown whether the server applied the snapshot: {RestoreUnknownError.default_hint}"
 #: A run that was killed did not report its safety backup.
 _LOOK_FOR_WAY_BACK = "bao-backup list --class pre-restore shows the safety backup, if there is one"
 
 
 def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
-    """The status and the event after the run ended."""
+    """The status and the event after the run ended. See also `restart_events`."""
     result = run.result
     if result is None:
         words = f"the run {run.name} ended without a result; {_NOT_KNOWN}"
@@ -51,8 +55,34 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
         result.finished,
         ("True", "RestoreSucceeded"),
     )
+    if stale := result.stale_standbys:
+        restart = Condition(
+            type=RESTART_REQUIRED,
+            status="True",
+            reason=STALE_STANDBYS,
+            message="; ".join((headline(stale), *restart_steps(stale))),
+            last_transition_time=result.finished,
+            observed_generation=observed.generation,
+        )
+        status = replace(status, conditions=conditions_with(status.conditions, restart))
     text = f"{status.snapshot_key}, {size_in_words(status.snapshot_size)}: {message}"
     return status, RecordEvent(reason="RestoreCompleted", message=text)
+
+
+def restart_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
+    """The warning about stale standbys, for the round in which the restore ends."""
+    restart = status.condition(RESTART_REQUIRED)
+    if restart is None:
+        return ()
+    return (RecordEvent(reason=STALE_STANDBYS, message=in_brief(restart), warning=True),)
+
+
+def in_brief(restart: Condition) -> str:
+    """The message of that condition, short enough for an event. No command is cut in two."""
+    if len(restart.message) <= _LONGEST_EVENT:
+        return restart.message
+    rest = f"; the condition {RESTART_REQUIRED} of the OpenBaoRestore has the commands"
+    return restart.message.partition("; ")[0][: _LONGEST_EVENT - len(rest)] + rest
 
 
 def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:

@@ -1,0 +1,197 @@
+"""Finds the standbys that a restore leaves stale, and later asks each node whether it still is."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, suppress
+from functools import cache
+from typing import NamedTuple
+
+from bao_backup.core.errors.server import LeaderError, LeaderLostError, SnapshotError
+from bao_backup.core.restore.standby_check import (
+    Freshness,
+    NodeCheck,
+    Undone,
+    paths_to_compare,
+    same_answer,
+)
+from bao_backup.core.restore.standbys import find_standbys, needing_restart, standby_at
+from bao_backup.core.server.nodes import Leader, Node, NodeState, Standby
+from bao_backup.core.snapshot.contents import Server
+from bao_backup.core.snapshot.reader import read_beginning
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.ports import Bao
+
+#: Needs no login. A standby that serves reads answers it, and any other redirects it.
+_ANY_READ = "sys/internal/ui/mounts"
+_REDIRECT = 307
+#: Each path costs one request to each node, and a line in the audit log.
+MOST_PATHS = 5000
+#: A write reaches a standby within so many seconds.
+_REPLICATION = 2.0
+#: The number of requests in which a load balancer would show the leader.
+_SAMPLES = 12
+_UNANSWERED = (LeaderError, LeaderLostError)
+
+
+class Membership(NamedTuple):
+    """The Raft members of a cluster. Empty if the login may not learn them."""
+
+    members: tuple[Server, ...]
+    #: Raft address -> API address.
+    advertised: Mapping[str, str]
+
+
+def read_membership(bao: Bao, leader: Leader, cancellation: Cancellation) -> Membership:
+    """Ask the leader for the members. Raises LeaderLostError."""
+    config = bao.read_own(leader, "sys/storage/raft/configuration").data.get("config")
+    members = tuple(
+        Server(
+            id=str(each.get("node_id", "")),
+            address=str(each.get("address", "")),
+            suffrage="Voter" if each.get("voter") else "Nonvoter",
+        )
+        for each in _objects(config.get("servers") if isinstance(config, Mapping) else None)
+    )
+    if not members:  # a login that may only read snapshots finds them at the head of one
+        with suppress(SnapshotError):
+            with cancellation.closing(bao.interrupt):
+                stream = bao.snapshot(leader)
+            with closing(stream), cancellation.closing(stream.close):
+                _, meta = read_beginning(iter(stream))
+            members = meta.servers if meta else ()
+    listed = _objects(bao.read_own(leader, "sys/ha-status").data.get("nodes")) if members[1:] else []
+    advertised = {
+        str(each.get("cluster_address")).rpartition("://")[2]: str(each.get("api_address") or "")
+        for each in listed
+    }
+    return Membership(members, advertised)
+
+
+def find_stale(bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership) -> tuple[Standby, ...]:
+    """The standbys that need a restart after a restore. Sends no token, and never fails."""
+    standbys, spare = _match(bao, leader, nodes, known)
+    forwarding = {(node.address, node.ip) for node in nodes if _forwards(bao, standby_at(node))}
+    return needing_restart(standbys, spare, forwarding)
+
+
+def _match(
+    bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership
+) -> tuple[tuple[Standby, ...], tuple[Node, ...]]:
+    if not known.members:
+        return tuple(standby_at(node) for node in nodes if node.state is not NodeState.ACTIVE), ()
+    if len(known.members) == 1:
+        return (), ()
+    leads = ""
+    with suppress(*_UNANSWERED):  # then the leader is listed, too
+        leads = str(bao.read_own(leader, "sys/leader", login=False).data.get("leader_cluster_address", ""))
+    return find_standbys(known.members, nodes, leads, known.advertised)
+
+
+def _forwards(bao: Bao, node: Standby) -> bool:
+    """Whether the node is known to answer no read itself: `disable_standby_reads`."""
+    with suppress(*_UNANSWERED):
+        return node.available and bao.read_own(_at(node), _ANY_READ, login=False).status == _REDIRECT
+    return False
+
+
+def check_nodes(
+    bao: Bao, leader: Leader, undone: Callable[[], Undone | None], cancellation: Cancellation
+) -> tuple[NodeCheck, ...]:
+    """The verdict on each node, the leader first. Empty for a single node. Needs the login.
+
+    Only the given addresses are asked. `undone` gives None if the data from before the restore is unknown.
+    Raises LeaderLostError.
+    """
+    nodes = bao.nodes()
+    known = read_membership(bao, leader, cancellation)
+    standbys, spare = _match(bao, leader, nodes, known)
+    if not standbys:
+        return ()
+    given = {(node.address, node.ip) for node in nodes}
+    asked = [each for each in standbys if (each.address, each.ip) in given]
+    others = [each for each in standbys if each not in asked]
+    comparison = _Comparison(bao, leader, undone(), cancellation)
+    checks = [comparison.check(each) for each in (*asked, *map(standby_at, spare))]
+    if len(others) > sum(each.state is not Freshness.NOT_CHECKED for each in checks[len(asked) :]):
+        why = "no given address is known to be its own: name each node with --to"
+        checks += [NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in others]
+    first = Standby(name=leader.address, address=leader.address, ip=leader.ip)
+    return (NodeCheck(node=first, state=Freshness.FRESH, why="it leads"), *checks)
+
+
+class _Comparison:
+    """Compares standbys with the leader, which is asked once for each path."""
+
+    def __init__(self, bao: Bao, leader: Leader, undone: Undone | None, cancellation: Cancellation) -> None:
+        self._bao, self._leader, self._undone, self._cancellation = bao, leader, undone, cancellation
+        self._ask_leader = cache(lambda path: bao.read_own(leader, path))
+
+    def check(self, node: Standby) -> NodeCheck:
+        try:
+            state, why = self._judge(node)
+        except _UNANSWERED as error:
+            state, why = Freshness.NOT_CHECKED, f"{error.doing}: {error.why}"
+        return NodeCheck(node=node, state=state, why=why)
+
+    def _judge(self, node: Standby) -> tuple[Freshness, str]:
+        if not node.available:
+            return Freshness.NOT_CHECKED, "it is sealed, or does not answer as a standby"
+        for _ in range(_SAMPLES):
+            if self._bao.read_own(_at(node), "sys/leader", login=False).data.get("is_self"):
+                return Freshness.NOT_CHECKED, "the leader answers there, too: name each node with --to"
+        if _forwards(self._bao, node):
+            return Freshness.FRESH, "it forwards every request to the leader"
+        gaps: list[str] = []
+        for path in self._paths(gaps):
+            own = self._bao.read_own(_at(node), path)
+            if own.status == _REDIRECT or same_answer(own, self._ask_leader(path)):
+                continue
+            if own.status not in (200, 403, 404):
+                gaps.append(f"it answers {own.status} for {path}")
+            elif self._still_differs(node, path, gaps):
+                return Freshness.STALE, f"its own answer for {path} differs from the leader's"
+        if gaps:
+            more = f" (and {len(gaps) - 1} more)" if gaps[1:] else ""
+            return Freshness.NOT_CHECKED, f"no difference was found, but {gaps[0]}{more}"
+        what = "policies, mounts, identities, namespaces, quotas and audit devices"
+        return Freshness.FRESH, f"its own {what} equal the leader's"
+
+    def _paths(self, gaps: list[str]) -> Iterator[str]:
+        """The paths that the leader answers. Adds what stays uncompared to `gaps`."""
+        uncompared: list[str] = []
+        undone = self._undone or Undone(frozenset(), frozenset())
+        for count, path in enumerate(paths_to_compare(self._ask_leader, undone, uncompared)):
+            self._cancellation.raise_if_cancelled()
+            if count == MOST_PATHS:
+                gaps.append(f"only the first {MOST_PATHS} items were compared")
+                break
+            status = self._ask_leader(path).status
+            if status in (200, 404):
+                yield path
+            else:
+                why = "the login may not read" if status == 403 else f"the leader answers {status} for"
+                gaps.append(f"{why} {path}")
+        gaps += (f"the restore changed {path}, whose cache cannot be read" for path in uncompared)
+        if self._undone is None:
+            gaps.append("without the safety backup (--former) it is unknown what the restore removed")
+
+    def _still_differs(self, node: Standby, path: str, gaps: list[str]) -> bool:
+        """Whether the difference outlasts replication, while the leader's answer stays the same."""
+        before = self._bao.read_own(self._leader, path)
+        self._cancellation.wait(_REPLICATION)
+        own = self._bao.read_own(_at(node), path)
+        if same_answer(own, before):
+            return False
+        if own.status in (200, 403, 404) and same_answer(before, self._bao.read_own(self._leader, path)):
+            return True
+        gaps.append(f"{path} changed meanwhile")
+        return False
+
+
+def _at(node: Standby) -> Leader:
+    return Leader(address=node.address, ip=node.ip, standby=True)
+
+
+def _objects(value: object) -> list[Mapping[str, object]]:
+    return [each for each in value if isinstance(each, Mapping)] if isinstance(value, list) else []

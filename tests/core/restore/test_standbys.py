@@ -1,0 +1,135 @@
+"""Which standbys need a restart, in which order, by which commands; and what shows that one is fresh."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+from tests.core.restore.samples import A, B, C, sample
+
+from bao_backup.core.restore.standby_check import Undone, find_undone, paths_to_compare, same_answer
+from bao_backup.core.restore.standbys import (
+    find_standbys,
+    forecast,
+    headline,
+    needing_restart,
+    restart_steps,
+    standbys_serve_reads,
+)
+from bao_backup.core.server.nodes import Leader, OwnAnswer, StaleStandbys, Standby
+from bao_backup.core.snapshot.contents import Server
+from bao_backup.core.snapshot.records import Record
+
+THREE = [Server(id=name, address=f"{name}:8201") for name in "abc"]
+READER = Server(id="d", address="d:8201", suffrage="Nonvoter")
+UUID = "0" * 36
+
+
+@pytest.mark.parametrize(
+    ("product", "version", "serves"),
+    [
+        ("OpenBao", "2.4.4", False),
+        ("OpenBao", "2.5.0-beta20251125", True),
+        ("OpenBao", "v2.10.0", True),
+        ("OpenBao", "3.0.0", True),
+        ("Vault", "2.7.0", False),
+        ("", "", False),
+    ],
+)
+def test_the_affected_servers(product, version, serves):
+    """Standby reads came with OpenBao 2.5."""
+    assert standbys_serve_reads(Leader(address=A, product=product, version=version)) is serves
+
+
+@pytest.mark.parametrize(
+    ("states", "members", "forwarding", "names"),
+    [
+        ("ass", THREE, [], "bc"),
+        ("a", THREE, [], "bc"),
+        ("a", [*THREE, READER], [], "dbc"),
+        ("as-", [*THREE, READER], [], "cdb"),
+        ("ass", THREE, [B], "c"),
+        ("ass", THREE, [B, C], ""),
+        ("as", THREE, [B], "c"),
+    ],
+)
+def test_who_needs_a_restart(states, members, forwarding, names):
+    """Members without a given address too. Absent ones come first, then non-voters."""
+    standbys, spare = find_standbys(members, sample(states).nodes, "https://a:8201", {})
+    found = needing_restart(standbys, spare, {(address, "") for address in forwarding})
+    assert "".join(each.name for each in found) == names
+
+
+@pytest.mark.parametrize(
+    ("states", "forwarding", "count"), [("ass", [B, C], 0), ("ass", [B], 2), ("as", [B], 2)]
+)
+def test_nodes_that_match_no_member(states, forwarding, count):
+    """A member is left out only if every candidate for it forwards."""
+    members = [Server(id=str(port), address=f"host:{port}") for port in (1, 2, 3)]
+    standbys, spare = find_standbys(members, sample(states).nodes, "https://host:1", {})
+    assert len(needing_restart(standbys, spare, {(address, "") for address in forwarding})) == count
+
+
+@pytest.mark.parametrize(
+    ("name", "host", "namespace", "restart"),
+    [
+        ("uuid", "openbao-1.openbao-internal", "", "`kubectl delete pod openbao-1`"),
+        ("uuid", "openbao-1.openbao-internal", "sec", "`kubectl -n sec delete pod openbao-1`"),
+        ("uuid", "prod-2.prod.own.svc.cluster.local", "sec", "`kubectl -n own delete pod prod-2`"),
+        ("prod-2", "10.0.0.7", "sec", "`kubectl -n sec delete pod prod-2`"),
+        ("vault-1", "vault-1.example", "", "on vault-1.example run `systemctl restart openbao`"),
+    ],
+)
+@pytest.mark.parametrize("keys", ["today's unseal keys", ""])
+def test_the_commands(name, host, namespace, restart, keys):
+    """For pods and for machines. Nobody is told to unseal a node that unseals itself."""
+    node = Standby(name=name, raft_address=f"{host}:8201", voter=False)
+    stale = StaleStandbys(nodes=(node,), unseal_with=keys, namespace=namespace)
+    order, commands = restart_steps(stale)
+    assert "one standby at a time" in order
+    assert restart in commands
+    assert ("operator unseal" in commands) == ("must then be unsealed" in forecast(stale)) == bool(keys)
+    assert f"{name} ({host}:8201, non-voter)" in headline(stale)
+
+
+def test_an_absent_node_catches_up_first():
+    """It loads its old data at its start. The server's text stays one word of a command."""
+    node = Standby(name="b", address="https://b;reboot", available=False)
+    _, commands = restart_steps(StaleStandbys(nodes=(node,)))
+    assert commands.index("catch up") < commands.index("restart")
+    assert "-address='https://b;reboot'" in commands
+    assert "and any other" in headline(StaleStandbys(nodes=(replace(node, available=True),), more=None))
+
+
+def test_what_a_restore_undid():
+    """Changed, added and removed records count, in every namespace."""
+
+    def records(values):
+        return [Record(key.encode(), 1, value, encrypted=True) for key, value in sorted(values.items())]
+
+    same = {"sys/policy/same": b"1", f"logical/{'1' * 36}/x": b"1"}
+    before = same | {"sys/policy/changed": b"1", "namespaces/n/sys/policy/added": b"1"}
+    backup = same | {"sys/policy/changed": b"2", f"namespaces/n/auth/{UUID}/config": b"1"}
+    assert find_undone(records(before), records(backup)) == ({"changed", "added"}, {UUID})
+
+
+@pytest.mark.parametrize(
+    ("kind", "changed", "gap"), [("pki", UUID, True), ("pki", "", False), ("kv", UUID, False)]
+)
+def test_an_engine_whose_cache_cannot_be_read(kind, changed, gap):
+    """It keeps a standby from being called fresh, if the restore changed it."""
+
+    def ask(path):
+        return OwnAnswer(200, {"e/": {"type": kind, "uuid": UUID}} if path == "sys/mounts" else {})
+
+    uncompared = []
+    paths = list(paths_to_compare(ask, Undone(frozenset({"a b"}), frozenset({changed})), uncompared))
+    assert uncompared == ["e/"] * gap
+    assert "sys/policies/acl/a%20b" in paths
+
+
+def test_the_order_of_lists_is_no_difference():
+    """But a status is, and so is a value."""
+    one = OwnAnswer(200, {"members": ["a", "b"], "running_sha256": "1"})
+    assert same_answer(one, OwnAnswer(200, {"members": ["b", "a"]}))
+    assert not same_answer(one, OwnAnswer(200, {"members": ["a"]}))
+    assert not same_answer(OwnAnswer(403, {}), OwnAnswer(404, {}))

@@ -1,0 +1,54 @@
+"""A terminal in which `systemctl` stops and starts the nodes of a test's cluster."""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from pathlib import Path
+
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.node import RaftNode
+from tests.harness.page import Terminal
+
+_SYSTEMCTL = """#!/bin/sh
+echo "$1 $BAO_ADDR" > "{folder}/orders" && read -r answer < "{folder}/answers" && [ "$answer" = done ]
+"""
+
+
+class Console:
+    """An administrator's shell, logged in as root. It is on the machine of the node at `BAO_ADDR`."""
+
+    def __init__(self, folder: Path, cluster: RaftCluster) -> None:
+        self._folder, self._cluster = folder, cluster
+        (folder / "bin").mkdir(parents=True)
+        (folder / "bin/bao").symlink_to(cluster.binary)
+        (folder / "bin/systemctl").write_text(_SYSTEMCTL.format(folder=folder))
+        (folder / "bin/systemctl").chmod(0o700)
+        for name in ("orders", "answers"):
+            os.mkfifo(folder / name)
+        threading.Thread(target=self._serve, daemon=True).start()
+        login = {"CACERT": str(cluster.ca_file), "TOKEN": cluster.root_token}
+        path = f"{folder / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+        variables = {"PATH": path, "HOME": str(folder), "LANG": "C.UTF-8", "TERM": "dumb", "NO_COLOR": "1"}
+        self.terminal = Terminal(folder / "pasted", variables | cluster.program.variables(login))
+
+    def go_to(self, node: RaftNode) -> None:
+        """Work on this node's machine."""
+        self.terminal.paste(f"export BAO_ADDR={node.url} VAULT_ADDR={node.url}")
+
+    def stop(self) -> None:
+        """End the shell, and the service manager."""
+        self.terminal.stop()
+        orders = os.open(self._folder / "orders", os.O_RDWR)
+        os.close(orders)
+
+    def _serve(self) -> None:
+        while order := (self._folder / "orders").read_text().split():
+            verb, address = order
+            node = next(node for node in self._cluster.nodes if node.url == address)
+            if verb in ("stop", "restart"):
+                node.process.stop(grace=3)
+            if verb in ("start", "restart"):
+                node.start()
+            (self._folder / "answers").write_text("done\n")

@@ -1,0 +1,202 @@
+"""Three real nodes of each product: a bad change is undone on all of them, and one outlives the others."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Iterator
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.logins import create_token
+from tests.harness.openbao.node import RaftNode
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+from tests.harness.page import not_printed, with_values
+from tests.harness.process import wait_until
+from tests.servers.restore.disaster_person import KEY_ASKED, SURVIVOR, blocks_below
+from tests.servers.restore.disaster_site import audited
+from tests.servers.restore.services import Console
+
+pytestmark = pytest.mark.servers
+
+NARROW = 'path "secret/app" { capabilities = ["read"] }'
+WIDE = 'path "secret/*" { capabilities = ["read"] }'
+
+
+@pytest.fixture(scope="module", params=[OPENBAO, VAULT])
+def cluster(request: pytest.FixtureRequest, tmp_path_factory) -> Iterator[RaftCluster]:
+    """Three voters with an audit device, and timeouts for a busy machine."""
+    folder = tmp_path_factory.mktemp("three")
+    three = RaftCluster(folder, program(request.param), count=3, raft_multiplier=4)
+    with audited(three, folder / "audit"):
+        yield three
+
+
+@pytest.fixture
+def console(tmp_path, cluster: RaftCluster) -> Iterator[Console]:
+    """At the leader."""
+    cluster.settle()
+    made = Console(tmp_path, cluster)
+    made.go_to(cluster.leader())
+    yield made
+    made.stop()
+
+
+def run(console: Console, command: str, *answers: tuple[str, str]) -> str:
+    """The output of a command that must succeed."""
+    done = console.terminal.paste(command, answers, seconds=240)
+    assert done.failed == "", done.printed
+    return done.printed
+
+
+def answers_of(node: RaftNode, cluster: RaftCluster, app: str) -> tuple[int, int]:
+    """The statuses for the forbidden secret, and for the removed engine."""
+    forbidden = node.request("GET", "secret/payroll", token=app)
+    return forbidden.status, node.request("GET", "team/db", token=cluster.root_token).status
+
+
+def test_every_node_denies_the_secret_after_what_the_restore_prints(
+    cluster: RaftCluster, console: Console, tmp_path
+) -> None:
+    """OpenBao's standbys are named, found stale, and cured by the printed commands. Vault's need nothing."""
+    openbao, standbys = cluster.program.is_openbao, cluster.standbys()
+    cluster.write_secret("payroll", {"p": "x"})
+    cluster.ask("PUT", "sys/mounts/team", {"type": "kv"})
+    cluster.ask("PUT", "team/db", {"p": "x"})
+    cluster.policy("app", NARROW)
+    app = create_token(cluster, ["app", "later"])
+    if openbao:
+        fill_memory(cluster)
+    target = f"--target file://{tmp_path}/backups"
+    run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
+    cluster.policy("app", WIDE)
+    cluster.ask("DELETE", "sys/mounts/team")
+    if openbao:
+        change_memory(cluster)
+    for node in cluster.nodes:
+        wait_until(
+            "the bad change", lambda node=node: answers_of(node, cluster, app) == (200, 404), seconds=30
+        )
+
+    restore = f"bao-backup restore {target} --latest {' '.join(f'--to {each}' for each in cluster.addresses)}"
+    printed = run(console, f"{restore} --yes 2> asked")
+    asked = run(console, "cat asked").partition("First the old data")[0]
+    safety = re.search(r"pre-restore-\S+\.snap", printed)[0]
+    former = f"bao-backup restore --find-out {target} --latest --former {safety}"
+    if openbao:
+        assert "need a restart, and must then be unsealed with today's unseal keys" in asked
+        first = printed.splitlines()[0]
+        assert first.startswith("restart the standbys")
+        assert [node for node in cluster.nodes if f"{node.name} ({node.url})" in first] == standbys
+        assert [answers_of(node, cluster, app) for node in standbys] == [(200, 404)] * 2
+        find_each_difference(cluster, console, former)
+        follow(printed, cluster, console)
+        found = run(console, re.search(r"^find out: (.*)$", printed, re.MULTILINE)[1])
+        assert found.count(": fresh: ") == 3, found
+        assert "restart" not in found
+        alone = find_out(console, former, cluster.leader())
+        assert [each["state"] for each in alone] == ["fresh", "not checked", "not checked"]
+    else:
+        assert "restart" not in asked + printed
+        assert find_out(console, former, *cluster.nodes) == []
+    for node in cluster.nodes:
+        wait_until("the old data", lambda node=node: answers_of(node, cluster, app) == (403, 200), seconds=60)
+
+
+def fill_memory(cluster: RaftCluster) -> None:
+    """Other things that a standby keeps in memory."""
+    cluster.ask("PUT", "identity/entity/name/bob", {"policies": ["few"]})
+    cluster.ask("PUT", "sys/mounts/transit", {"type": "transit"})
+    cluster.ask("PUT", "transit/keys/k")
+    cluster.ask("PUT", "sys/namespaces/tenant")
+    cluster.ask("PUT", "tenant/sys/policies/acl/own", {"policy": NARROW})
+
+
+def change_memory(cluster: RaftCluster) -> None:
+    """Change each of them, and let the standbys load it."""
+    cluster.policy("later", WIDE)
+    cluster.ask("PUT", "identity/entity/name/bob", {"policies": ["many"]})
+    cluster.ask("PUT", "transit/keys/k/rotate")
+    cluster.ask("PUT", "tenant/sys/policies/acl/own", {"policy": WIDE})
+    cluster.settle()
+    for path in ("sys/policies/acl/later", "transit/keys/k", "tenant/sys/policies/acl/own"):
+        wanted = cluster.ask("GET", path)["data"]
+        for node in cluster.standbys():
+
+            def has_it(node: RaftNode = node, path: str = path, wanted: object = wanted) -> bool:
+                return node.request("GET", path, token=cluster.root_token).json().get("data") == wanted
+
+            wait_until(path, has_it, seconds=30)
+
+
+def find_out(console: Console, command: str, *nodes: RaftNode) -> list[dict]:
+    """The verdicts, with the addresses of these nodes."""
+    addresses = " ".join(f"--to {node.url}" for node in nodes)
+    found = json.loads(run(console, f"{command} {addresses} --output json 2> log || cat log"))
+    assert "not checked" not in str(found.get("warnings"))
+    return found.get("nodes", [])
+
+
+def find_each_difference(cluster: RaftCluster, console: Console, command: str) -> None:
+    """A write to one item refreshes that item alone: the standby stays stale, and the next one shows it."""
+    cures = {
+        "sys/policies/acl/app": lambda: cluster.policy("app", NARROW),
+        "sys/policies/acl/later": lambda: cluster.policy("later", NARROW),
+        "sys/mounts": lambda: cluster.ask("PUT", "sys/mounts/team/tune", {"description": "again"}),
+        "identity/entity/id/": lambda: cluster.ask("PUT", "identity/entity/name/bob", {"policies": ["few"]}),
+        "transit/keys/k": lambda: cluster.ask("PUT", "transit/keys/k/config", {"deletion_allowed": True}),
+        "tenant/sys/policies/acl/own": lambda: None,
+    }
+    for path, cure in cures.items():
+        _, standby, other = find_out(console, command, cluster.leader(), cluster.standbys()[0])
+        assert (standby["state"], other["state"]) == ("stale", "not checked"), standby
+        assert f"for {path}" in standby["why"]
+        cure()
+
+
+def follow(printed: str, cluster: RaftCluster, console: Console) -> None:
+    """Run the commands that the restore printed for each node."""
+    for name, commands in re.findall(r"^next: (node\d): on \S+ run (.*)$", printed, re.MULTILINE):
+        console.go_to(next(node for node in cluster.nodes if node.name == name))
+        for command in re.findall(r"`(.*?)`", commands):
+            run(console, command, *([(KEY_ASKED, cluster.unseal_key)] if "unseal" in command else []))
+        cluster.settle()
+
+
+def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:
+    """The restore that somebody tries first points at the page. No write is lost, and the others rejoin."""
+    target = f"--target file://{tmp_path}/backups"
+    run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
+    cluster.write_secret("since", {"written": "after the backup"})
+    cluster.settle()
+    survivor = cluster.standbys()[0]
+    gone = [node for node in cluster.nodes if node is not survivor]
+    for node in gone:
+        cluster.kill(node)
+    console.go_to(survivor)
+    everywhere = " ".join(f"--to {each}" for each in cluster.addresses)
+    tried = console.terminal.paste(f"bao-backup restore {target} --latest --yes --wait 2s {everywhere}")
+    assert tried.failed == "3:bao-backup"
+    assert "lost its quorum" in tried.printed
+    assert f'"{SURVIVOR}"' in tried.printed
+
+    fill_in, *blocks = blocks_below(SURVIVOR)
+    data = survivor.folder / "data"
+    raft = survivor.place.cluster_url.removeprefix("https://")
+    values = {"DATA": str(data), "NODE": survivor.name, "RAFT": raft, "COPY": str(tmp_path / "copy")}
+    run(console, with_values(fill_in.text, values))
+    for block in blocks:
+        key = [(KEY_ASKED, cluster.unseal_key)] if block.text == "bao operator unseal" else []
+        printed = run(console, block.text, *key)
+        assert not_printed(block.prints, printed) == [], printed
+    assert (tmp_path / "copy/data/vault.db").exists()
+    assert not (tmp_path / "copy/data/raft/peers.json").exists()
+    assert cluster.read_secret("since") == {"written": "after the backup"}
+    assert "file" in run(console, "bao audit list")
+
+    for node in gone:
+        shutil.rmtree(node.folder / "data")
+        (node.folder / "data").mkdir()
+    cluster.settle()
+    wait_until("all nodes to vote", lambda: cluster.voters() == 3, seconds=60, every=0.2)
