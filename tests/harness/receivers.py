@@ -7,7 +7,7 @@ import json
 import threading
 from email import message_from_bytes, policy
 
-from aiosmtpd.smtp import SMTP
+from aiosmtpd.smtp import SMTP, AuthResult
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.running import Running
 
@@ -47,10 +47,10 @@ class Hook(HttpServer):
 
 
 class Mailbox(Running):
-    """An SMTP server. `status` is as that of `Hook`."""
+    """An SMTP server. `status` is as that of `Hook`. With a TLS `context` it knows the password SECRET."""
 
-    def __init__(self, status=200):
-        self.status, self.accepted = status, []
+    def __init__(self, status=200, context=None):
+        self.status, self.accepted, self._context = status, [], context
         self._ready = threading.Event()
         self._thread = threading.Thread(target=lambda: asyncio.run(self._serve()), daemon=True)
         self._thread.start()
@@ -60,8 +60,11 @@ class Mailbox(Running):
     async def _serve(self):
         self._loop, self._stopped, sessions = asyncio.get_running_loop(), asyncio.Event(), []
 
+        def login(_server, _session, _envelope, _mechanism, given):
+            return AuthResult(success=given.password == SECRET.encode(), handled=False)
+
         def session():
-            sessions.append(SMTP(self, hostname="localhost"))
+            sessions.append(SMTP(self, hostname="localhost", tls_context=self._context, authenticator=login))
             return sessions[-1]
 
         server = await self._loop.create_server(session, "127.0.0.1", 0)
@@ -70,7 +73,7 @@ class Mailbox(Running):
         await self._stopped.wait()
         server.close()
         for each in sessions:
-            if each.transport:
+            if each.transport and not each.transport.is_closing():
                 each.transport.abort()
         await asyncio.sleep(0)
 

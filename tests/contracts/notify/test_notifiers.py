@@ -12,13 +12,14 @@ from datetime import UTC, datetime
 
 import pytest
 from msgspec.structs import replace
+from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.receivers import SECRET, Hook, Mailbox
 
-from bao_backup.adapters.notify.receivers import FILE, Receivers, open_notifier
+from bao_backup.adapters.notify.receivers import FILE, Receivers, open_notifier, send_test
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.health.finding import Severity
 from bao_backup.core.notify.message import Kind, Message, Notice, State
-from bao_backup.core.notify.receivers import Receiver
+from bao_backup.core.notify.receivers import Receiver, parse_receivers
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
 MENTIONS = ("@everyone", "<!channel>", "<@U1>", "\nBcc:")
@@ -109,6 +110,47 @@ def test_a_webhook_is_signed_as_standard_webhooks():
     )
     assert request.target == f"/{SECRET}?a=1"
     assert hook.told() == [("firing", "BackupFailing", HOSTILE)]
+
+
+@pytest.mark.parametrize(
+    ("body", "why"), [("OK (not found)", "no such check"), ("OK (rate limited)", "too many")]
+)
+def test_a_ping_that_healthchecks_ignores_has_failed(body, why):
+    """Its status is 200. An ending that was copied with the URL is dropped."""
+    with HttpServer(lambda _: HttpResponse(200, body)) as server, pytest.raises(NotificationError, match=why):
+        open_notifier(Receiver("hc", f"{server.url}/ping/{UUID}/fail")).send(
+            replace(MESSAGE, kind=Kind.SUCCESS)
+        )
+    assert [each.path for each in server.requests] == [f"/ping/{UUID}"]
+
+
+def test_uptime_kuma_gets_up_and_down_only():
+    """It would take a start or a trial for a success."""
+    with Hook() as hook:
+        kuma = open_notifier(Receiver("kuma", f"{hook.url}/api/push/a1?status=up&msg=OK&ping="))
+        assert "no trial" in send_test(kuma)
+        for each in (Kind.START, Kind.FAILURE, Kind.SUCCESS):
+            kuma.send(replace(MESSAGE, kind=each))
+    sent = [(each.method, each.path, each.query["status"]) for each in hook.accepted]
+    assert sent == [("GET", "/api/push/a1", "down"), ("GET", "/api/push/a1", "up")]
+
+
+def test_an_optional_folder_that_vanishes_keeps_its_receivers(tmp_path):
+    """They must hear that the disk is gone."""
+    receivers = Receivers((), tmp_path / "secret", optional=True)
+    assert receivers.read() == {}
+    (tmp_path / "secret").mkdir()
+    (tmp_path / "secret" / "ops").write_text("http://127.0.0.1:1/")
+    assert list(receivers.read()) == ["ops"]
+    (tmp_path / "secret").rename(tmp_path / "gone")
+    assert list(receivers.read()) == ["ops", FILE]
+
+
+def test_lines_are_read_as_a_shell_would():
+    """But a bare URL is taken as it is."""
+    lines = ["export a='http://h/#x'; b=http://h/ # the team", "c=http://h/;p=$1", "d = http://h/"]
+    found = {each.name: each.url for each in parse_receivers(lines)}
+    assert found == {"a": "http://h/#x", "b": "http://h/", "c": "http://h/;p=$1", "d": "http://h/"}
 
 
 def test_a_ping_has_the_paths_of_healthchecks():

@@ -1,17 +1,18 @@
-"""The two receivers that are built in: a signed JSON webhook, and a dead man's ping."""
+"""The receivers that are built in: a signed JSON webhook, and the pings of Healthchecks and Uptime Kuma."""
 
 from __future__ import annotations
 
 import hmac
+import re
 import ssl
 import time
 from base64 import b64decode, b64encode
 from collections.abc import Mapping
-from urllib.parse import SplitResult, quote, unquote, urlsplit
+from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlencode, urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.notify.message import Kind, Message
-from bao_backup.core.notify.receivers import Receiver
+from bao_backup.core.notify.receivers import CHECK_ID, Receiver
 from bao_backup.core.plain_http import is_exposed
 from bao_backup.net.client import Client, NoAnswerError
 
@@ -19,6 +20,13 @@ _KEY_PREFIX = "whsec_"
 _SHORTEST_KEY = 16
 #: What Healthchecks expects after the check's URL. A test only logs: it must not hide a missing ping.
 _ENDINGS = {Kind.START: "/start", Kind.SUCCESS: "", Kind.FAILURE: "/fail", Kind.TEST: "/log"}
+_ENDING = re.compile(rf"(/(?:{CHECK_ID}))/(?:start|fail|log|\d+)/*$", re.IGNORECASE)
+#: Healthchecks ignores a ping with the status 200 and one of these bodies.
+_IGNORED = {
+    b"OK (not found)": "it has no such check: the check was deleted, or the URL is mistyped",
+    b"OK (rate limited)": "it ignored the ping, because the check gets too many",
+}
+_LARGEST_ANSWER = 1 << 20
 
 
 class Webhook:
@@ -26,7 +34,8 @@ class Webhook:
 
     def __init__(self, receiver: Receiver, seconds: float) -> None:
         self._endpoint = _Endpoint(receiver, seconds)
-        self._key = _key_of(receiver.name, self._endpoint.parts.fragment)
+        fragment = self._endpoint.parts.fragment
+        self._key = _key_of(receiver.name, "" if fragment == "json" else fragment)
 
     def send(self, message: Message) -> None:
         body, now = message.to_json(), str(int(time.time()))
@@ -34,18 +43,38 @@ class Webhook:
         if self._key:
             signature = hmac.digest(self._key, f"{message.id}.{now}.".encode() + body, "sha256")
             headers["webhook-signature"] = f"v1,{b64encode(signature).decode()}"
-        self._endpoint.post("", headers, body)
+        self._endpoint.ask("POST", self._endpoint.parts, "", headers, body)
 
 
 class Ping:
     """Reports start, success and failure as Healthchecks takes them. Raises ConfigurationError."""
 
     def __init__(self, receiver: Receiver, seconds: float) -> None:
+        self._name, self._endpoint = receiver.name, _Endpoint(receiver, seconds)
+        self._check = self._endpoint.parts._replace(path=_ENDING.sub(r"\1", self._endpoint.parts.path))
+
+    def send(self, message: Message) -> None:
+        ending, headers = _ENDINGS.get(message.kind, "/log"), {"Content-Type": "text/plain; charset=utf-8"}
+        answer = self._endpoint.ask(
+            "POST", self._check, ending, headers, message.text.encode(), _LARGEST_ANSWER
+        )
+        if why := _IGNORED.get(answer.strip()):
+            raise NotificationError(f"notify {self._name}", why)
+
+
+class KumaPush:
+    """Reports success and failure to a push monitor, which knows nothing else. Raises ConfigurationError."""
+
+    def __init__(self, receiver: Receiver, seconds: float) -> None:
         self._endpoint = _Endpoint(receiver, seconds)
 
     def send(self, message: Message) -> None:
-        ending = _ENDINGS.get(message.kind, "/log")
-        self._endpoint.post(ending, {"Content-Type": "text/plain; charset=utf-8"}, message.text.encode())
+        if message.kind not in {Kind.SUCCESS, Kind.FAILURE}:
+            return
+        parts, up = self._endpoint.parts, message.kind is Kind.SUCCESS
+        state = {"status": "up" if up else "down", "msg": "OK" if up else message.text.partition("\n")[0]}
+        query = urlencode(dict(parse_qsl(parts.query)) | state)
+        self._endpoint.ask("GET", parts._replace(query=query), "", {}, None)  # older releases take no POST
 
 
 def _key_of(name: str, fragment: str) -> bytes:
@@ -63,9 +92,6 @@ class _Endpoint:
     def __init__(self, receiver: Receiver, seconds: float) -> None:
         self._name, self._seconds = receiver.name, seconds
         self.parts = _split(receiver)
-
-    def post(self, ending: str, headers: Mapping[str, str], body: bytes) -> None:
-        self.ask("POST", self.parts, ending, headers, body)
 
     def ask(
         self,

@@ -7,18 +7,33 @@ import socket
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from uuid import uuid4
 
-from bao_backup.adapters.notify.http import Ping, Webhook
+from msgspec.structs import replace
+
+from bao_backup.adapters.notify.http import KumaPush, Ping, Webhook
+from bao_backup.adapters.notify.incidents import Incidents
 from bao_backup.adapters.notify.services import AppriseService
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.notify.message import Kind, Message
-from bao_backup.core.notify.receivers import Receiver, Role, is_ping_name, parse_receivers, watched_command
+from bao_backup.core.notify.receivers import (
+    KUMA,
+    Receiver,
+    Role,
+    is_ping_name,
+    is_ping_url,
+    parse_receivers,
+    watched_command,
+)
+from bao_backup.core.notify.summary import PERIODS
 from bao_backup.ports.notifier import Notifier
+from bao_backup.user_input import LIST, read_text
 
 #: How long one attempt may take, in seconds.
 TIMEOUT = 10.0
@@ -27,27 +42,73 @@ FILE = "(file)"
 _MOST_HANGING = 4
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
 _HTTP = re.compile(r"https?://", re.IGNORECASE)
-#: Webhooks as chat services hand them out. They take only their own JSON.
-_CHAT = re.compile(r"https://(hooks\.slack\.com/|discord(app)?\.com/api/|chat\.googleapis\.com/)")
+#: Webhooks as chat services hand them out. They take only their own JSON, so they need apprise.
+_CHAT = re.compile(
+    r"https://(hooks\.slack\.com/|discord(app)?\.com/api/|chat\.googleapis\.com/"
+    r"|[^/?#]+\.(logic\.azure|powerplatform)\.com(:443)?/[^#]*workflows/[^#]*$)"
+)
+#: Webhooks without asking apprise: a signed one, `#json`, a host without a domain, and ntfy's own options.
+_OURS = re.compile(
+    r"[^#]*#|https?://(?![^/?]*\.[a-z])|https?://ntfy\.sh/.*[?&](auth|tpl|template)=", re.IGNORECASE
+)
+_KUMA = "Uptime Kuma ping"
 
 
-def open_notifier(receiver: Receiver, seconds: float = TIMEOUT, command: str = "backup") -> Notifier:
-    """The notifier for this URL. Sends nothing. `command`: see `Receivers`. Raises ConfigurationError."""
+def open_notifier(
+    receiver: Receiver, seconds: float = TIMEOUT, command: str = "backup", page: str = ""
+) -> Notifier:
+    """The notifier for this URL. Sends nothing. Raises ConfigurationError.
+
+    `command` and `page` are as for `Receivers`.
+    """
+    doing = f"read the receiver {receiver.name}"
     if not (_URL.fullmatch(receiver.url) and receiver.url.isprintable()):
         why, hint = "expected one URL without spaces", "write NAME=URL; name a file with --notify-file"
-        raise ConfigurationError(f"read the receiver {receiver.name}", why, hint=hint)
-    name, chat = receiver.name, _CHAT.match(receiver.url)
-    if (watches := watched_command(receiver, command)) and (is_ping_name(name) or not chat):
-        return _Limited(name, Role("ping", watches), Ping(receiver, seconds).send, seconds)
-    if _HTTP.match(receiver.url) and not chat:
-        return _Limited(name, Role("webhook"), Webhook(receiver, seconds).send, seconds)
-    return _Limited(name, Role("service"), AppriseService(receiver).send, seconds)
+        raise ConfigurationError(doing, why, hint=hint)
+    url, wanted, summary = receiver.url.partition("#summary=")
+    if wanted and summary not in PERIODS:
+        raise ConfigurationError(
+            doing, "expected #summary=daily or #summary=weekly at its end", hint="correct it"
+        )
+    receiver = Receiver(receiver.name, url)
+    limited = _Limited(receiver.name, seconds).call
+    service = _service_of(receiver, seconds)
+    watches = "" if service else watched_command(receiver, command)
+    send: Callable[[Message], None]
+    if service and service.has_keys:
+        kind, send = service.kind, Incidents(receiver.name, partial(limited, service.send)).send
+    elif service:
+        kind, send = service.kind, partial(limited, service.send)
+    else:
+        kind, sender = (
+            (_KUMA, KumaPush) if KUMA.match(url) else ("ping", Ping) if watches else ("webhook", Webhook)
+        )
+        send = partial(limited, sender(receiver, seconds).send)
+    if summary and (watches or (service and service.has_keys)):
+        why, hint = "a ping or a paging service takes no summary", "ask for it at a chat, mail or webhook"
+        raise ConfigurationError(doing, why, hint=hint)
+    return _Opened(Role(kind, watches, summary), send, page)
 
 
-def send_test(notifier: Notifier) -> None:
-    """Send a trial message. Raises NotificationError."""
+def _service_of(receiver: Receiver, seconds: float) -> AppriseService | None:
+    """The service that apprise knows by this URL. None for a webhook and a ping."""
+    url = receiver.url
+    if is_ping_name(receiver.name) or is_ping_url(url):
+        return None
+    if _CHAT.match(url) or not _HTTP.match(url):
+        return AppriseService(receiver, seconds)
+    with suppress(ConfigurationError):  # apprise does not know it, or is not installed
+        return None if _OURS.match(url) else AppriseService(receiver, seconds)
+    return None
+
+
+def send_test(notifier: Notifier) -> str:
+    """Send a trial message. Returns why none can be sent, or nothing. Raises NotificationError."""
+    if notifier.role.kind == _KUMA:
+        return "it takes no trial: any push would change the monitor's state"
     source = f"bao-backup on {socket.gethostname()}"
     notifier.send(Message(id=f"msg_{uuid4().hex}", kind=Kind.TEST, time=datetime.now(UTC), source=source))
+    return ""
 
 
 class Receivers:
@@ -56,8 +117,9 @@ class Receivers:
     Args:
         lines: `NAME=URL` or `URL` each.
         path: a file with such lines, or a folder with a file NAME for each URL.
-        optional: whether `path` may be missing.
+        optional: whether `path` may be missing, as long as it has had no receiver.
         command: what a ping among `lines` waits for, unless its name says.
+        page: the address of the status page, which messages link to.
     """
 
     def __init__(
@@ -67,7 +129,9 @@ class Receivers:
         *,
         optional: bool = False,
         command: str = "backup",
+        page: str = "",
     ) -> None:
+        self._page = page
         self._lines, self._path, self._optional = tuple(lines), path, optional
         self._commands = dict.fromkeys(parse_receivers(lines), command)
         self._of_path: list[str] = []
@@ -90,47 +154,56 @@ class Receivers:
 
     def _open(self, receiver: Receiver) -> Notifier | BaoBackupError:
         try:
-            return open_notifier(receiver, command=self._commands.get(receiver, "backup"))
+            return open_notifier(receiver, command=self._commands.get(receiver, "backup"), page=self._page)
         except ConfigurationError as error:
             return error
 
     def _read_path(self) -> list[str]:
-        path = self._path
+        # Receivers that vanish may have been on a disk that failed, and must hear of that.
+        path, optional = self._path, self._optional and not parse_receivers(self._of_path)
+        shown = "--notify-file" if ":/" in str(path) else path  # somebody gave it a URL
+        doing, hint = f"read the receivers in {shown}", "check the file, or the Secret"
+        text_of = partial(read_text, doing=doing, limit=LIST, hint=hint)
         try:
-            if path is None or (self._optional and not path.exists()):
+            if path is None or (optional and not path.exists()):
                 return []
             if path.is_dir():
                 files = sorted(each for each in path.iterdir() if not each.name.startswith("."))
-                lines = [f"{each.name}={' '.join(_text_of(each).split())}" for each in files]
+                lines = [f"{each.name}={' '.join(text_of(each).split())}" for each in files]
             else:
-                lines = _text_of(path).splitlines()
+                lines = text_of(path).splitlines()
         except OSError as error:
             why = (error.strerror or "failed").lower()
         else:
-            if self._optional or parse_receivers(lines):
+            if optional or parse_receivers(lines):
                 return lines
             why = "there is none"
-        shown = "--notify-file" if ":/" in str(path) else path  # somebody gave it a URL
-        raise ConfigurationError(f"read the receivers in {shown}", why, hint="check the file, or the Secret")
+        raise ConfigurationError(doing, why, hint=hint)
 
 
-def _text_of(file: Path) -> str:
-    return decode_text(file.read_bytes(), "replace")
+@dataclass
+class _Opened:
+    role: Role
+    deliver: Callable[[Message], None]
+    page: str
+
+    def send(self, message: Message) -> None:
+        self.deliver(replace(message, page=self.page))
 
 
 class _Limited:
     """Gives up an attempt after its time. A socket's timeout does not: it begins again with each byte."""
 
-    def __init__(self, name: str, role: Role, send: Callable[[Message], None], seconds: float) -> None:
-        self.role, self._doing, self._send, self._seconds = role, f"notify {name}", send, seconds
+    def __init__(self, name: str, seconds: float) -> None:
+        self._doing, self._seconds = f"notify {name}", seconds
         self._attempts = threading.Semaphore(_MOST_HANGING)
 
-    def send(self, message: Message) -> None:
+    def call(self, send: Callable[..., None], *arguments: object) -> None:
         outcome: list[str | NotificationError | None] = []
 
         def attempt() -> None:
             try:
-                self._send(message)
+                send(*arguments)
                 outcome.append(None)
             except NotificationError as error:
                 outcome.append(error)

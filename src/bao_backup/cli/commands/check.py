@@ -151,15 +151,19 @@ def _sum_up(report: CheckReport) -> None:
 
 
 def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions) -> None:
-    """Warn of receivers that cannot be used, or are missing. A manager's own check does not know them."""
+    """Name the receivers, and warn of wrong or missing ones. A manager's own check does not know them."""
     if source.config is None and source.target is None:
         return
     secrets = secrets_beside(source.config, source.secrets) if source.config else None
-    receivers = notify.receivers(secrets).read().values()
-    errors = [each for each in receivers if isinstance(each, BaoBackupError)]
-    for error in errors:
-        print_message(f"warning: {error.message}")
-    if len(errors) == len(receivers):
+    kinds = []
+    for name, receiver in notify.receivers(secrets).read().items():
+        if isinstance(receiver, BaoBackupError):
+            print_message(f"warning: {receiver.message}")
+        else:
+            kinds.append(f"{name} ({receiver.role})")
+    if kinds:
+        print_message(f"receivers of notifications: {', '.join(kinds)}")
+    else:
         print_message(
             "warning: nobody is told when backups fail; see --notify in docs/how-to/notifications.md"
         )

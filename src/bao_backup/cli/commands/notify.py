@@ -11,6 +11,7 @@ from bao_backup.cli.selection.cluster import secrets_beside, secrets_option, ver
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.notify.receivers import SECRET
 from bao_backup.terminal.output import output_option, print_error, print_json, print_table
 
 EPILOG = """\b
@@ -18,7 +19,7 @@ Examples:
   bao-backup notify test --config clusters.yaml
   bao-backup notify test --notify-file /etc/bao-backup/receivers
   kubectl exec deployment/bao-backup -- bao-backup notify test
-The exit code is 0 if every receiver accepted the message.
+The exit code is 1 if a receiver cannot be used, or refused the message.
 """
 
 
@@ -49,21 +50,36 @@ def trial_command(
     """
     folder = secrets_beside(config or Path(), secrets) if config or secrets else None
     receivers = notify.receivers(folder).read()
-    if not receivers or set(names) - receivers.keys():
-        why = f"expected names among {', '.join(receivers)}" if receivers else "there is no receiver"
-        raise ConfigurationError("send a trial message", why, hint="give --notify, --notify-file or --config")
-    errors: dict[str, BaoBackupError | None] = {}
-    for name in names or receivers:
-        errors[name] = receiver if isinstance(receiver := receivers[name], BaoBackupError) else None
+    if not receivers:
+        hint = "give --notify, --notify-file or --config"
+        if folder is not None:
+            hint = f"write a URL into a file in {Path(folder, SECRET)}, or give --notify or --notify-file"
+        raise ConfigurationError("send a trial message", "there is no receiver", hint=hint)
+    if set(names) - receivers.keys():
+        why = f"expected names among {', '.join(receivers)}"
+        raise ConfigurationError("send a trial message", why, hint="correct the name, or leave it out")
+    rows, errors = [], []
+    for name in dict.fromkeys(names or receivers):
+        receiver, kind = receivers[name], ""
         try:
-            if not isinstance(receiver, BaoBackupError):
-                send_test(receiver)
+            if isinstance(receiver, BaoBackupError):
+                raise receiver
+            kind = str(receiver.role)
+            why = send_test(receiver)
+            rows.append((name, kind, "Not sent" if why else "Sent", why))
         except BaoBackupError as error:
-            errors[name] = error
-    rows = [(name, error is None, error.why if error else "") for name, error in errors.items()]
+            errors.append(error)
+            rows.append((name, kind, "Failed", error.why))
     if output == "json":
-        print_json({"receivers": [{"name": name, "sent": sent, "why": why} for name, sent, why in rows]})
+        fields = [
+            {"name": name, "kind": kind, "sent": state == "Sent", "why": why}
+            for name, kind, state, why in rows
+        ]
+        print_json({"receivers": fields})
     else:
-        table = [(name, "Sent" if sent else "Failed", why) for name, sent, why in rows]
-        print_table(("RECEIVER", "STATE", "WHY"), table, text="WHY")
-    return max((print_error(error) for error in errors.values() if error), default=0)
+        print_table(
+            ("RECEIVER", "STATE", "KIND", "WHY"),
+            [(n, state, kind or "-", why) for n, kind, state, why in rows],
+            text="WHY",
+        )
+    return max(map(print_error, errors), default=0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -24,6 +25,7 @@ class NotifyOptions(NamedTuple):
     ping: str | None = None
     #: Whether `urls` are from the command line.
     typed: bool = False
+    page: str = ""
 
     def receivers(self, secrets: str | None = None, command: str = "backup") -> Receivers:
         """The receivers. Without --notify-file, those of the Secret in the folder `secrets` count, too."""
@@ -35,8 +37,8 @@ class NotifyOptions(NamedTuple):
         # The variable and the file are shared by all commands, so a ping in them is that of the backups.
         command = command if self.typed else "backup"
         if self.file is None and secrets is not None:
-            return Receivers(lines, Path(secrets, SECRET), optional=True, command=command)
-        return Receivers(lines, self.file, command=command)
+            return Receivers(lines, Path(secrets, SECRET), optional=True, command=command, page=self.page)
+        return Receivers(lines, self.file, command=command, page=self.page)
 
     def for_manager(self, secrets: str | None = None) -> Receivers:
         """As `receivers`, but raises ConfigurationError for a wrong URL in an option.
@@ -49,8 +51,14 @@ class NotifyOptions(NamedTuple):
         return self.receivers(secrets)
 
 
+def _checked_page(_context: click.Context, _option: click.Parameter, url: str) -> str:
+    if url and not (re.fullmatch(r"https?://[^\s/@]+(/\S*)?", url) and url.isprintable()):
+        raise click.BadParameter("expected https://HOST/PATH, without a user or password")
+    return url
+
+
 def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add --notify, --notify-file and --ping, as the one argument `notify`."""
+    """Add --notify, --notify-file, --ping and --page-url, as the one argument `notify`."""
 
     @click.option(
         "--notify",
@@ -65,12 +73,25 @@ def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
         envvar="BAO_BACKUP_NOTIFY_FILE",
         help="File with such lines, or folder with a file NAME for each URL. It keeps URLs out of `ps`.",
     )
-    @click.option("--ping", metavar="URL", help="Dead man's switch, as of Healthchecks.")
+    @click.option("--ping", metavar="URL", help="Dead man's switch, as of Healthchecks or Uptime Kuma.")
+    @click.option(
+        "--page-url",
+        default="",
+        envvar="BAO_BACKUP_PAGE_URL",
+        metavar="URL",
+        callback=_checked_page,
+        help="Where people reach the status page. Notifications link to it.",
+    )
     @functools.wraps(command)
     def with_receivers(
-        *arguments: Any, notify: tuple[str, ...], notify_file: Path | None, ping: str | None, **others: Any
+        *arguments: Any,
+        notify: tuple[str, ...],
+        notify_file: Path | None,
+        ping: str | None,
+        page_url: str,
+        **others: Any,
     ) -> Any:
         typed = click.get_current_context().get_parameter_source("notify") is ParameterSource.COMMANDLINE
-        return command(*arguments, notify=NotifyOptions(notify, notify_file, ping, typed), **others)
+        return command(*arguments, notify=NotifyOptions(notify, notify_file, ping, typed, page_url), **others)
 
     return with_receivers

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from bao_backup.core.assignments import UnclearLineError, read_assignments
 from bao_backup.core.notify.runs import FAILURES
 
 #: The name of receivers that were given none. The second is "default-2".
@@ -17,10 +19,12 @@ PING = "ping"
 SECRET = "bao-backup-notify"  # noqa: S105 - its name
 
 _NAMED = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})\s*=\s*(.*)")
-#: The hosted service, or a check's UUID or ping key and slug on any server. `/log` changes no check's state.
+#: How Healthchecks names a check: by its UUID, or by the project's ping key and a slug.
+CHECK_ID = r"[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}|[\w-]{22}/[\w-]+"
+#: The hosted service, or a check on any server. `/log` changes no check's state.
 _HEALTHCHECKS = re.compile(
     r"https?://([^/@]*@)?((www\.)?(hc-ping\.com|hchk\.io)\.?(:\d+)?/"
-    r"|[^?#]+/ping/([0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}|[\w-]{22}/[\w-]+)(?=[/?#]|$))"
+    rf"|[^?#]+/ping/({CHECK_ID})(?=[/?#]|$))"
     r"(?!([^?#]*/)?log/*([?#]|$))",
     re.IGNORECASE,
 )
@@ -43,21 +47,35 @@ class Role(NamedTuple):
     kind: str
     #: For a dead man's ping, the command that it waits for. A ping gets no messages.
     watches: str = ""
+    #: "daily" or "weekly", if it gets a summary.
+    summary: str = ""
 
     def __str__(self) -> str:
-        return f"{self.kind} of {self.watches}" if self.watches else self.kind
+        words = f"{self.kind} of {self.watches}" if self.watches else self.kind
+        return f"{words} with a {self.summary} summary" if self.summary else words
 
 
 def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
     """The receivers of lines in the form `NAME=URL` or `URL`. Empty lines and comments are skipped."""
     receivers, unnamed = [], 0
     for line in map(str.strip, lines):
-        if named := _NAMED.fullmatch(line):
+        if assigned := _as_in_a_shell(line):
+            receivers += assigned
+        elif named := _NAMED.fullmatch(line):
             receivers.append(Receiver(named[1], named[2].strip("\"'")))
         elif line and not line.startswith("#"):
             unnamed += 1
             receivers.append(Receiver(DEFAULT if unnamed == 1 else f"{DEFAULT}-{unnamed}", line.strip("\"'")))
     return tuple(receivers)
+
+
+def _as_in_a_shell(line: str) -> list[Receiver]:
+    """The receivers of a line with `export`, a comment or a semicolon. A bare URL may have any character."""
+    with suppress(UnclearLineError):
+        found = read_assignments(line) if re.search(r"\s|;$", line) else []
+        if all(_NAMED.fullmatch(f"{each.name}=") for each in found):
+            return [Receiver(each.name, each.value) for each in found]
+    return []
 
 
 def watched_command(receiver: Receiver, command: str = "backup") -> str:

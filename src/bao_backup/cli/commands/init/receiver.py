@@ -31,8 +31,9 @@ def ask_receivers(given: Sequence[str], *, interactive: bool) -> dict[str, str]:
 def _tried(lines: Sequence[str]) -> dict[str, str]:
     receivers = parse_receivers(lines)
     for receiver in receivers:
-        send_test(open_notifier(receiver))
-        print_message(f"the receiver {receiver.name} accepted a trial message")
+        notifier = open_notifier(receiver)
+        outcome = send_test(notifier) or "it accepted a trial message"
+        print_message(f"the receiver {receiver.name} ({notifier.role}): {outcome}")
     if not receivers:
         print_message("nobody is told when backups fail: see docs/how-to/notifications.md")
     return {each.name: each.url for each in receivers}

@@ -1,0 +1,50 @@
+"""For paging services: each finding is an incident of its own, which its end closes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha256
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.core.errors.configuration import NotificationError
+from bao_backup.core.notify.message import Kind, Message, Notice
+
+#: After so many failed events the service is down. One that it refuses does not hold back the others.
+_MOST_FAILURES = 3
+
+
+class Incidents:
+    """Sends one event for each finding of a message, with `send(message, key)`."""
+
+    def __init__(self, name: str, send: Callable[[Message, str], None]) -> None:
+        self._name, self._send = name, send
+        #: What arrived of a message that failed in part, so that its repeat gets further.
+        self._arrived: dict[str, Notice] = {}
+
+    def send(self, message: Message) -> None:
+        """Raises the first NotificationError. A trial opens an incident, and closes it."""
+        if message.kind is not Kind.FINDINGS:
+            key = self._key(message.id)
+            self._send(message, key)
+            self._send(replace(message, kind=Kind.FINDINGS, open=0), key)
+            return
+        errors: list[NotificationError] = []
+        for notice in message.notices:
+            key = self._key(notice.cluster, notice.code, notice.subject)
+            if self._arrived.get(key) != notice and len(errors) < _MOST_FAILURES:
+                self._arrived.pop(key, None)
+                try:
+                    self._send(replace(message, notices=(notice,), open=int(not notice.over)), key)
+                except NotificationError as error:
+                    errors.append(error)
+                else:
+                    self._arrived[key] = notice
+        if errors:
+            raise errors[0]
+        self._arrived.clear()
+
+    def _key(self, *parts: str) -> str:
+        """The same in every process and release. The receiver's name tells installations apart."""
+        return f"bao-backup-{sha256(msgspec.json.encode([self._name, *parts])).hexdigest()[:32]}"

@@ -1,0 +1,196 @@
+"""Services through apprise, each as a stand-in on loopback with the rules that its vendor documents."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+from urllib.parse import urlsplit
+
+import pytest
+from msgspec.structs import replace
+from tests.harness.certificates import Authority
+from tests.harness.http_server import HttpServer, json_response
+from tests.harness.receivers import SECRET, Mailbox
+
+from bao_backup.adapters.notify.receivers import open_notifier, send_test
+from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
+from bao_backup.core.health.finding import Code, failure
+from bao_backup.core.notify.ledger import notice_of
+from bao_backup.core.notify.message import Kind, Message, State
+from bao_backup.core.notify.receivers import Receiver
+from bao_backup.net.client import Client
+
+NOW = datetime(2026, 11, 22, tzinfo=UTC)
+FAILING = failure(Code.BACKUP_FAILING, NOW, "backup", "StorageDenied", "*a* <b> é " * 100)
+TEAMS = (
+    "https://prod-1.westeurope.logic.azure.com:443/workflows/abc123/triggers/manual/paths/invoke"
+    "?api-version=2016-06-01&sp=%2Ftriggers%2Fmanual%2Frun&sv=1.0&sig=abc"
+)
+DISCORD = f"https://discord.com/api/webhooks/{'1' * 20}/{'t' * 40}"
+
+
+def message(firing="", resolved=""):
+    """A message about a cluster for each letter."""
+    notices = [notice_of(f"ns/{each}", FAILING) for each in firing]
+    notices += [notice_of(f"ns/{each}", FAILING, State.RESOLVED) for each in resolved]
+    return Message(
+        id="1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=tuple(notices), open=len(firing)
+    )
+
+
+@pytest.fixture
+def service(monkeypatch):
+    """Gets every request, whatever its host. `refuses` tells by a body whether to answer 429."""
+    request = Client.request
+
+    def answer(asked):
+        return json_response(429 if server.refuses(asked.text) else 200, {"requestId": "r"})
+
+    def to_loopback(client, method, url, *others, **options):
+        local = urlsplit(url)._replace(scheme="http", netloc=urlsplit(server.url).netloc)
+        return request(client, method, local.geturl(), *others, **options)
+
+    with HttpServer(answer) as server:
+        server.refuses = lambda _: False
+        monkeypatch.setattr(Client, "request", to_loopback)
+        yield server
+
+
+def of_field(key, closing):
+    """Reads the key of an event, and whether it closes the incident."""
+    return lambda request: (json.loads(request.body)[key], f'"{closing}"' in request.text)
+
+
+def of_alias(request):
+    """Opsgenie and Jira have the key of a closed alert in the path."""
+    if request.path.endswith("/close"):
+        assert request.query == {"identifierType": "alias"}
+        return request.path.split("/")[-2], True
+    return json.loads(request.body)["alias"], False
+
+
+PAGERS = {
+    "pagerduty://key@api": of_field("dedup_key", "resolve"),
+    "pagerduty://key@api?action=map": of_field("dedup_key", "resolve"),
+    "opsgenie://key": of_alias,
+    "jira://key": of_alias,
+    "splunk://route@key": of_field("entity_id", "RECOVERY"),
+    "signl4://key": of_field("X-S4-ExternalID", "resolved"),
+    "pagertree://int_abcdefghijk": of_field("id", "resolve"),
+    "ilert://key": of_field("alertKey", "RESOLVE"),
+}
+
+
+@pytest.mark.parametrize("url", PAGERS)
+def test_each_finding_is_an_incident_that_its_end_closes(service, url):
+    """Each message is sent by a new notifier, as from cron. A trial leaves no incident."""
+
+    def incidents():
+        closed = dict(map(PAGERS[url], service.requests))
+        return {key for key, is_closed in closed.items() if not is_closed}
+
+    send_test(open_notifier(Receiver("pager", url)))
+    assert (len(service.requests), incidents()) == (2, set())
+    open_notifier(Receiver("pager", url)).send(message("a"))
+    of_a = incidents()
+    open_notifier(Receiver("pager", url)).send(message("ab"))
+    assert len(incidents()) == 2
+    open_notifier(Receiver("pager", url)).send(message("a", resolved="b"))
+    assert incidents() == of_a
+    open_notifier(Receiver("pager", url)).send(message(resolved="a"))
+    assert incidents() == set()
+
+
+def test_a_key_in_the_url_stays_one_incident(service):
+    """Only the end of the last finding closes it."""
+    pager = open_notifier(Receiver("pager", "pagerduty://key@api?action=map&dedup=mine"))
+    pager.send(message("a", resolved="b"))
+    pager.send(message(resolved="a"))
+    assert list(map(of_field("dedup_key", "resolve"), service.requests)) == [("mine", False), ("mine", True)]
+
+
+def test_a_refused_event_is_repeated_alone(service):
+    """The others have arrived."""
+    pager = open_notifier(Receiver("pager", "pagerduty://key@api"))
+    service.refuses = lambda body: "ns/a" in body
+    with pytest.raises(NotificationError, match="answered 429"):
+        pager.send(message("abc"))
+    service.refuses = lambda _: False
+    pager.send(message("abc"))
+    assert ["ns/a" in each.text for each in service.requests] == [True, False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("url", "limit", "text_of"),
+    [
+        (DISCORD, 2000, lambda body: body["content"]),
+        (TEAMS, 1000, lambda body: body["attachments"][0]["content"]["body"][-1]["text"]),
+        ("https://ntfy.sh/topic", 4096, lambda body: body["message"]),
+        ("mmosts://chat.example/token", 4000, lambda body: body["text"]),
+        ("tgram://123456789:abcdefg_hijklmnop/12", 4096, lambda body: body["text"]),
+        ("pagerduty://key@api?dedup=mine", 1024, lambda body: body["payload"]["summary"]),
+    ],
+)
+def test_a_long_message_fits_and_keeps_its_remedy(service, url, limit, text_of):
+    """Where the service renders markup, it is escaped."""
+    open_notifier(Receiver("chat", url), page="https://page/").send(message("abcdefghijkl"))
+    (request,) = service.requests
+    text = text_of(json.loads(request.body))
+    assert len(text.encode()) <= limit
+    assert FAILING.remedy in text
+    assert "https://page/" in text
+    assert ("<b> é" in text) == ("ntfy" in url or "pagerduty" in url)
+
+
+@pytest.mark.parametrize(
+    ("url", "kind"),
+    [
+        (TEAMS, "Workflows"),
+        (f"{TEAMS}#json", "webhook"),
+        (f"{TEAMS}#whsec_{'A' * 32}", "webhook"),
+        ("https://ntfy.sh/topic", "Ntfy"),
+        ("https://ntfy.sh/topic?tpl=yes&m={{.text}}", "webhook"),
+        ("https://mattermost.example/hooks/abc", "webhook"),
+        ("https://a.webhook.office.com/webhookb2/a@b/IncomingWebhook/c/d", "webhook"),
+        ("https://hooks.slack.com/services/T1/B1/X1#summary=weekly", "Slack with a weekly summary"),
+        (f"https://hooks.example/#whsec_{'A' * 32}#summary=daily", "webhook with a daily summary"),
+    ],
+)
+def test_apprise_is_asked_before_a_url_is_a_webhook(url, kind):
+    """Nothing is sent."""
+    assert str(open_notifier(Receiver("ops", url)).role) == kind
+
+
+@pytest.mark.parametrize(
+    "url",
+    [
+        "http://127.0.0.1/#summary=hourly",
+        "pagerduty://key@api#summary=daily",
+        "https://hc-ping.com/a#summary=daily",
+    ],
+)
+def test_a_summary_that_cannot_be_sent_is_refused(url):
+    """It would page somebody, or count as a sign of life."""
+    with pytest.raises(ConfigurationError, match="summary"):
+        open_notifier(Receiver("ops", url))
+
+
+@pytest.mark.filterwarnings("ignore:Session.login_data")
+def test_the_failures_of_mail_are_told_apart(tmp_path, monkeypatch):
+    """A certificate, a password and a port."""
+    authority = Authority(tmp_path)
+
+    def send(password):
+        url = f"mailtos://bao:{password}@127.0.0.1:{mailbox.port}?from=a@example.com&to=b@example.com"
+        open_notifier(Receiver("mail", url), 30).send(replace(message("a"), kind=Kind.TEST))
+
+    with Mailbox(context=authority.server_context("mail")) as mailbox:
+        with pytest.raises(NotificationError, match="certificate does not verify"):
+            send(SECRET)
+        monkeypatch.setenv("SSL_CERT_FILE", str(authority.ca_file))
+        with pytest.raises(NotificationError, match="refused the user or the password"):
+            send("wrong")
+        send(SECRET)
+    assert len(mailbox.accepted) == 1
+    with pytest.raises(NotificationError, match="connection was refused"):
+        send(SECRET)
