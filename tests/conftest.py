@@ -15,6 +15,7 @@ pytest_plugins = [
     "tests.known_durations",
     "tests.harness.installed",
     "tests.harness.fixtures",
+    "tests.harness.openbao.busy",
     "tests.harness.openbao.lived_in",
     "tests.harness.storage.azure_fixtures",
     "tests.harness.kubernetes.fixtures",
