@@ -487,6 +487,20 @@ def lock_line(least: Least) -> dict[str, str]:
     return next(line for line in lines if line["name"] == "lock")
 
 
+def test_a_bucket_that_locks_by_default_needs_no_option(openbao, site, locking):
+    """With the printed policy nothing is hidden, and a lock is no failure, whatever the receipt knows."""
+    least = locking_by_default(openbao, site, locking, "no-option")
+    policy = least.printed()
+    first = least.as_owner(without(policy, "s3:GetObjectRetention")).result
+    second, third = least.as_owner(policy).result, least.back_up().result
+    assert (second["warnings"], third["warnings"]) == ([], [])
+    assert b"lockedUntil" in locking.root.get("no-option", f"{second['key']}.json")
+    assert lock_line(least)["state"] != "Warning"
+    pruned = site.run("prune", CLUSTER)
+    assert (pruned.code, pruned.err.count("it is locked until")) == (0, 2), pruned.err
+    assert proven(least) == {first["key"], second["key"], third["key"]}
+
+
 def test_check_warns_if_nothing_tells_of_locks(openbao, site, locking):
     """A policy without the right to read locks keeps working: retention deletes."""
     least = locking_by_default(openbao, site, locking, "blind")

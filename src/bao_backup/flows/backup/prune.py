@@ -44,7 +44,7 @@ class _Left(NamedTuple):
     """Backups that still exist, each with the reason."""
 
     errors: Mapping[str, BaoBackupError]
-    #: Locked according to their receipts, or pinned: that is no failure.
+    #: Locked until a known time, or pinned: that is no failure.
     locked: Mapping[str, BaoBackupError] = MappingProxyType({})
 
 
@@ -77,7 +77,7 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         plan: which of them to delete.
         stop: cancels the deletions; the next prune deletes the rest.
         on_failure: gets the error of each backup that could not be deleted.
-        on_locked: gets an error for each backup that its receipt shows as locked. This is not a failure.
+        on_locked: gets an error for each backup that is locked until a known time. This is not a failure.
         unread: errors of backups that are kept only because their receipts could not be read: failures, too.
         receipts: receipts that were read for the plan, by backup. The others are read here.
         listed: the keys of the folder when the plan was made. None: it is listed again for leftovers.
@@ -171,7 +171,10 @@ def _drop(
     except Exception as error:  # noqa: BLE001 - whatever it is, the receipts must come back
         refused = dict.fromkeys((backup.key for backup in free), _known(error))
     left = _restore_all(store, receipts, refused, stop)
-    whole = {key: error for key, error in pinned.items() if left.get(key) is error}
+    timed = {
+        key: error for key, error in refused.items() if isinstance(error, ObjectLockedError) and error.until
+    }
+    whole = {key: error for key, error in {**pinned, **timed}.items() if left.get(key) is error}
     errors = {key: error for key, error in left.items() if key not in whole}
     return _Left({**unread, **waiting, **errors}, locked | whole)
 
