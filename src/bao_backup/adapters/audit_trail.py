@@ -20,6 +20,7 @@ from pathlib import Path
 from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.ownership import open_file, why_of
 
 FILE = "BAO_BACKUP_AUDIT_FILE"
 #: Where pods have a token of their ServiceAccount: by Kubernetes itself, and for OpenBao.
@@ -71,18 +72,18 @@ def write_record(command: str, about: Mapping[str, object], outcome: str) -> Non
         try:
             within(FILE_SECONDS, lambda: _append(file, line))
         except OSError as error:
-            why = f"{file} cannot be written: {(error.strerror or 'it failed').lower()}"
-            raise ConfigurationError("write the audit trail", why, hint=f"correct {FILE}") from error
+            why = f"{file} cannot be written: {why_of(error, Path(file))}"
+            raise ConfigurationError(
+                "write the audit trail",
+                why,
+                hint=f"correct {FILE}; on a full disk, name a file on another one",
+            ) from error
 
 
 def _append(file: str, line: str) -> None:
     # One short write in append mode: lines of several processes do not mix.
-    with open(file, "ab", buffering=0, opener=_private) as trail:
+    with open(file, "ab", buffering=0, opener=open_file) as trail:
         trail.write(line.encode() + b"\n")
-
-
-def _private(path: str, flags: int) -> int:
-    return os.open(path, flags, 0o600)
 
 
 def _subject(token: Path) -> str:

@@ -27,8 +27,12 @@ def main(arguments: Sequence[str] | None = None, *, restore_retry: RestoreRetryP
     """
     try:
         from bao_backup.cli.program import call
+        from bao_backup.core.errors.base import one_line
+        from bao_backup.ownership import warning_to
+        from bao_backup.terminal.output import print_message
 
-        return call(sys.argv[1:] if arguments is None else list(arguments), restore_retry)
+        with warning_to(lambda text: print_message(one_line(f"warning: {text}"))):
+            return call(sys.argv[1:] if arguments is None else list(arguments), restore_retry)
     except KeyboardInterrupt:
         if sys.stderr is not None:
             # Only commands without partial work end here; the others handle signals themselves.

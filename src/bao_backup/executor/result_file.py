@@ -16,6 +16,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import encode_result, failed
+from bao_backup.ownership import open_file
 
 
 @contextmanager
@@ -59,7 +60,7 @@ def write_result(file: Path, result: Result) -> None:
         return
     temporary = file.with_name(f".{file.name}.{os.getpid()}")
     try:
-        with temporary.open("wb") as out:
+        with open(open_file(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o666), "wb") as out:
             out.write(body)
             out.flush()
             os.fsync(out.fileno())

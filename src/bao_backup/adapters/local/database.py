@@ -22,6 +22,7 @@ from bao_backup.adapters.local.exclusive import inode_of
 from bao_backup.adapters.local.schema import IS_INCOMPLETE, SCHEMA_VERSION, migration_from
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.ownership import check_link, foreign_file, open_file, why_of
 
 #: The file's name in the state folder.
 DATABASE = "state.db"
@@ -67,7 +68,7 @@ class Database:
         self.displaced: InternalError | None = None
         try:
             self._connection = _connect(file, access)
-        except sqlite3.Error as error:
+        except (OSError, sqlite3.Error) as error:
             raise _not_opened(file, error) from error
         try:
             if access is Access.MANAGE:
@@ -191,7 +192,7 @@ class Database:
             return self._connection.execute(statement, values)
         except sqlite3.Error as error:
             self.write_error = InternalError(
-                f"write the manager's state {self.file}", str(error), hint=_hint(error)
+                f"write the manager's state {self.file}", str(error) + _foreign(self.file), hint=_hint(error)
             )
             raise self.write_error from error
 
@@ -254,6 +255,10 @@ def to_json(value: Any) -> str | None:
 
 
 def _connect(file: Path, access: Access) -> sqlite3.Connection:
+    check_link(file)
+    if access is Access.MANAGE and not file.exists():
+        # SQLite gives its other files to the owner of this one.
+        os.close(open_file(file, os.O_WRONLY | os.O_CREAT, 0o644))
     uri = f"{file.absolute().as_uri()}?mode={access}"
     return sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_SECONDS)
 
@@ -275,7 +280,7 @@ def _copy(source: sqlite3.Connection, copy: Path) -> None:
     partial = copy.with_name(f"{copy.name}.partial")
     try:
         partial.unlink(missing_ok=True)
-        partial.touch(mode=0o600)
+        os.close(open_file(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
         source.execute("VACUUM INTO ?", (str(partial.absolute()),))
         _sync(partial)
         for ending in ("-wal", "-shm"):  # SQLite would apply them to the copy
@@ -288,7 +293,11 @@ def _copy(source: sqlite3.Connection, copy: Path) -> None:
 
 
 def _why(error: Exception) -> str:
-    return (error.strerror or "failed").lower() if isinstance(error, OSError) else str(error)
+    return why_of(error) if isinstance(error, OSError) else str(error)
+
+
+def _foreign(file: Path) -> str:
+    return foreign_file(*(Path(f"{file}{ending}") for ending in ("", "-wal", "-shm")))
 
 
 def _sync(path: Path) -> None:
@@ -302,7 +311,7 @@ def _sync(path: Path) -> None:
 def _not_opened(file: Path, error: Exception) -> ConfigurationError:
     return ConfigurationError(
         f"open the manager's state {file}",
-        error.why if isinstance(error, BaoBackupError) else str(error),
+        error.why if isinstance(error, BaoBackupError) else _why(error) + _foreign(file),
         hint=f"check the folder's permissions and disk; if the file is damaged, {_MOVE_AWAY}",
     )
 

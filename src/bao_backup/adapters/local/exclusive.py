@@ -7,6 +7,7 @@ from pathlib import Path
 
 from bao_backup.adapters.local.file_lock import is_locked, wait_for_lock
 from bao_backup.core.errors.configuration import AnotherManagerError, ConfigurationError
+from bao_backup.ownership import open_file, why_of
 
 
 def hold(folder: Path) -> int:
@@ -16,10 +17,9 @@ def hold(folder: Path) -> int:
     """
     doing = f"hold the state directory {folder}"
     try:
-        folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-        descriptor = os.open(folder / "manager.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        descriptor = open_file(folder / "manager.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, parents=True)
     except OSError as error:
-        why = (error.strerror or "failed").lower()
+        why = why_of(error, folder / "manager.lock")
         hint = "make it a folder that this user may write to, or choose another with --state"
         raise ConfigurationError(doing, why, hint=hint) from error
     if wait_for_lock(descriptor):
@@ -47,11 +47,11 @@ def inode_of(file: Path) -> int:
 def manager_runs(folder: Path) -> bool:
     """Whether a manager holds the state folder now."""
     try:
-        descriptor = os.open(folder / "manager.lock", os.O_RDWR | os.O_CLOEXEC)
+        descriptor = open_file(folder / "manager.lock", os.O_RDWR | os.O_CLOEXEC)
     except FileNotFoundError:
         return False
     except OSError as error:
-        why = (error.strerror or "failed").lower()
+        why = why_of(error, folder / "manager.lock")
         hint = "run it as the manager's user"
         raise ConfigurationError(f"look at the state directory {folder}", why, hint=hint) from error
     try:

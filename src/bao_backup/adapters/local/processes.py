@@ -12,6 +12,7 @@ from pathlib import Path
 from bao_backup.adapters.local.run_folder import CLAIM_VARIABLE, RunFolder
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.ownership import open_file
 
 #: Variables that a run does not inherit from the manager: they choose a document.
 OWN_VARIABLES = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_")
@@ -44,7 +45,7 @@ class Processes:
         }
         own = {CLAIM_VARIABLE: str(claim), "BACKUP_RESULT_PATH": str(folder.result_file)}
         try:
-            with folder.log_file.open("ab") as log:
+            with open(folder.log_file, "ab", opener=open_file) as log:
                 self._children[folder.path] = subprocess.Popen(  # noqa: S603 - our own program
                     [sys.executable, "-P", "-m", "bao_backup", *command],
                     env={**inherited, **environment, **own},

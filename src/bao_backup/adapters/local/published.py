@@ -8,8 +8,13 @@ from pathlib import Path
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.published import decode_findings, encode_findings
+from bao_backup.ownership import open_file, why_of
 
 FILE = "findings.jsonl"
+
+
+def _readable(path: str, flags: int) -> int:
+    return open_file(path, flags, 0o666)
 
 
 class PublishedFindings:
@@ -25,7 +30,8 @@ class PublishedFindings:
         if text == self._written:
             return
         try:
-            partial.write_text(text, encoding="utf-8")
+            with open(partial, "w", encoding="utf-8", opener=_readable) as out:
+                out.write(text)
             partial.replace(self._file)
         except OSError:
             return  # the manager reports a state folder that cannot be written
@@ -38,5 +44,5 @@ class PublishedFindings:
         except FileNotFoundError:
             return []
         except OSError as error:
-            why, hint = (error.strerror or "failed").lower(), "run this command as the manager's user"
+            why, hint = why_of(error, self._file), "run this command as the manager's user"
             raise ConfigurationError(f"read {self._file}", why, hint=hint) from error

@@ -7,15 +7,19 @@ others ended.
 
 from __future__ import annotations
 
+import errno
 import os
 import shutil
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
 from bao_backup.adapters.local.file_lock import is_locked, wait_for_lock
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
+from bao_backup.ownership import open_file, opened_folder, why_of
 
 #: The variable by which an executor gets the file descriptor of its claim.
 CLAIM_VARIABLE = "BAO_BACKUP_RUN_CLAIM"
@@ -48,10 +52,10 @@ class RunFolder:
         between the manager's claim and the executor's.
         """
         try:
-            self.path.mkdir(parents=True, exist_ok=True, mode=0o700)
-            descriptor = os.open(self._claim_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+            descriptor = open_file(self._claim_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, parents=True)
         except OSError as error:
-            raise InternalError(f"make the run folder {self.path}", error.strerror or "failed") from error
+            why = why_of(error, self._claim_file)
+            raise InternalError(f"make the run folder {self.path}", why) from error
         if wait_for_lock(descriptor):
             os.ftruncate(descriptor, 0)  # the process that had it before has ended
             return descriptor
@@ -61,9 +65,14 @@ class RunFolder:
     def is_claimed(self) -> bool:
         """Whether the run has a process now."""
         try:
-            descriptor = os.open(self._claim_file, os.O_RDWR | os.O_CLOEXEC)
+            descriptor = open_file(self._claim_file, os.O_RDWR | os.O_CLOEXEC)
         except FileNotFoundError:
             return False
+        except OSError as error:
+            if error.errno not in {errno.EACCES, errno.ELOOP}:
+                raise
+            why, hint = why_of(error, self._claim_file), "check the state directory's files and owners"
+            raise ConfigurationError(f"look at the run folder {self.path}", why, hint=hint) from error
         try:
             return is_locked(descriptor)
         finally:
@@ -95,7 +104,8 @@ class RunFolder:
 
     def remove(self) -> None:
         """Remove the run's files."""
-        shutil.rmtree(self.path, ignore_errors=True)
+        with suppress(OSError), opened_folder(self.path.parent) as folder:
+            shutil.rmtree(self.path.name, ignore_errors=True, dir_fd=folder)
 
 
 def cluster_folder_name(uid: str) -> str:

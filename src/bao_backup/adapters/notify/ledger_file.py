@@ -7,6 +7,7 @@ from pathlib import Path
 
 from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.ownership import open_file, why_of
 
 
 class LedgerFile:
@@ -31,15 +32,14 @@ class LedgerFile:
 
     def _write(self, content: bytes) -> None:
         partial = self._file.with_suffix(".partial")
-        self._file.parent.mkdir(0o700, parents=True, exist_ok=True)
-        with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out:
+        with open(open_file(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, parents=True), "wb") as out:
             out.write(content)
             out.flush()
             os.fsync(out.fileno())
         partial.replace(self._file)
 
     def _error(self, verb: str, error: OSError) -> ConfigurationError:
-        why = (error.strerror or "failed").lower()
+        why = why_of(error, self._file, self._file.with_suffix(".partial"))
         return ConfigurationError(
             f"{verb} {self._file}", why, hint="check the permissions and the free space"
         )

@@ -19,8 +19,8 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     notes = [
         (
             "New folders get the mode 0750 and files 0640, reduced by the umask. They belong to the user "
-            "who made the backup. Members of the group can read them, which is enough to verify, list and "
-            "download."
+            "who made the backup; root gives them to the folder's owner. Members of the group can read them, "
+            "which is enough to verify, list and download."
         ),
         (
             f"On Kubernetes, runs have the user and group {POD_USER}. Kubernetes gives them the volume "

@@ -1,7 +1,7 @@
 # store: the folder /srv/backups of openbao/prod, for backup
 # - New folders get the mode 0750 and files 0640, reduced by the umask. They belong to the user who
-#   made the backup. Members of the group can read them, which is enough to verify, list and
-#   download.
+#   made the backup; root gives them to the folder's owner. Members of the group can read them,
+#   which is enough to verify, list and download.
 # - On Kubernetes, runs have the user and group 1000. Kubernetes gives them the volume (fsGroup), if
 #   its type supports that.
 

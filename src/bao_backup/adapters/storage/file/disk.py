@@ -5,12 +5,15 @@ from __future__ import annotations
 import errno
 import os
 import stat
+import threading
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext
+from pathlib import Path
 from typing import NamedTuple
 
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError, StorageQuotaError
+from bao_backup.ownership import foreign_file, make_folder
 
 #: Rights for the owner and its group. The umask may remove some.
 FOLDER_MODE = 0o750
@@ -66,6 +69,8 @@ class Disk:
         self.path = path
         self.location = f"file://{path}"
         self._require_mount = require_mount
+        #: No thread writes into a new folder before that has its owner.
+        self._creating = threading.Lock()
 
     @contextmanager
     def doing(self, verb: str, key: str = "") -> Iterator[None]:
@@ -76,6 +81,8 @@ class Disk:
             doing = f"{verb} {self.location}/{key}" if key else f"{verb} {self.location}"
             type_, why = BY_ERRNO.get(error.errno or 0, (StorageError, "the file system refused it"))
             hint = _WHO_MAY if type_ is storage_errors.StorageDeniedError else None
+            if error.errno in {errno.EACCES, errno.EPERM}:
+                why += foreign_file(Path(self.path, key))  # not in the hint, which retention does not report
             raise type_(doing, why, hint=hint, details=str(error)) from error
 
     def open(self, names: Sequence[str], *, create: bool = False) -> int:
@@ -88,7 +95,8 @@ class Disk:
         folder = self._open_first()
         for name in names:
             try:
-                inner = _open_inner(folder, name, create=create)
+                with self._creating if create else nullcontext():
+                    inner = _open_inner(folder, name, self.path, create=create)
             finally:
                 os.close(folder)
             folder = inner
@@ -138,7 +146,7 @@ def _is_mounted(folder: int) -> bool:
     return os.fstat(folder).st_dev != above.st_dev
 
 
-def _open_inner(folder: int, name: str, *, create: bool) -> int:
+def _open_inner(folder: int, name: str, where: str, *, create: bool) -> int:
     flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
     try:
         return os.open(name, flags, dir_fd=folder)
@@ -146,8 +154,7 @@ def _open_inner(folder: int, name: str, *, create: bool) -> int:
         if not create:
             raise
     # Always sync: another process may have created it without a sync so far.
-    with suppress(FileExistsError):
-        os.mkdir(name, FOLDER_MODE, dir_fd=folder)
+    make_folder(folder, name, FOLDER_MODE, where)
     os.fsync(folder)
     return os.open(name, flags, dir_fd=folder)
 

@@ -16,6 +16,7 @@ from enum import Enum
 
 from bao_backup.adapters.storage.file.disk import FILE_MODE
 from bao_backup.adapters.storage.file.system_calls import SYSTEM, SystemCalls
+from bao_backup.ownership import hand_over
 
 _NAME = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
 #: flock(2) on file systems that have no locks.
@@ -49,6 +50,10 @@ class PartialFile:
         self._name, self._file = _new(folder, calls)
         self.has_links = True
         self._size = self._advised = 0
+
+    def hand_over(self, where: str) -> None:
+        """Give the file to the folder's owner. `where` names the store in a warning."""
+        hand_over(self._file, self._folder, where)
 
     def write(self, chunk: bytes) -> None:
         """Append a chunk."""

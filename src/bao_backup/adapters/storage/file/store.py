@@ -171,7 +171,7 @@ class FolderStore:
         swept = 0
         for names, entry in self._walk(_folders(prefix)):
             if is_partial(entry.name):
-                with self._disk.doing("sweep", "/".join(names)), self._folder(names) as folder:
+                with self._disk.doing("sweep", "/".join((*names, entry.name))), self._folder(names) as folder:
                     swept += remove_if_dead(folder, entry.name, self._calls)
         return swept
 
@@ -267,6 +267,8 @@ class FolderStore:
             with self._disk.doing(verb, key):
                 partial = PartialFile(folder, self._calls)
             try:
+                with self._disk.doing(verb, key):
+                    partial.hand_over(self._disk.path)
                 yield partial, name
             finally:
                 partial.close()

@@ -1,0 +1,190 @@
+"""Root works in the folders of a service's user, and leaves nothing in that user's way."""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import shutil
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+from tests.cli.conftest import command, server, world  # noqa: F401 - fixtures
+from tests.project.tree import ROOT
+
+from bao_backup.adapters.local.database import DATABASE, Access, Database
+from bao_backup.adapters.local.exclusive import hold
+from bao_backup.adapters.local.published import PublishedFindings
+from bao_backup.adapters.local.run_folder import RunFolder
+from bao_backup.adapters.notify.ledger_file import LedgerFile
+from bao_backup.adapters.storage.file.store import FolderStore
+from bao_backup.core.errors.base import BaoBackupError
+
+USER, GROUP = 54321, 54322
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+
+
+@pytest.fixture
+def theirs():
+    """A folder of the user, who can reach it."""
+    above = Path(tempfile.mkdtemp())
+    above.chmod(0o755)
+    (above / "theirs").mkdir(0o700)
+    os.chown(above / "theirs", USER, GROUP)
+    yield above / "theirs"
+    shutil.rmtree(above)
+
+
+@contextmanager
+def as_user():
+    """Act as the user."""
+    os.seteuid(USER)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+
+
+def owners(folder: Path) -> set[tuple[int, int]]:
+    """The owners and groups of everything below the folder."""
+    return {(each.lstat().st_uid, each.lstat().st_gid) for each in folder.rglob("*")}
+
+
+def close_claim(folder: Path) -> None:
+    """Take a claim, as `restore` and `trigger` do."""
+    os.close(RunFolder(folder / "restores" / "a").claim())
+
+
+def open_database(folder: Path) -> None:
+    """Open the state, as `serve` does."""
+    Database(folder / DATABASE).close()
+
+
+#: The first name below the folder that each of these creates.
+WRITERS = {
+    "default": lambda folder: FolderStore(str(folder)).create("default/prod/a.snap.json", b"{}"),
+    "manager.lock": lambda folder: os.close(hold(folder)),
+    "restores": close_claim,
+    "ledger.partial": lambda folder: LedgerFile(folder / "ledger.json").save(b"{}"),
+    "findings.partial": lambda folder: PublishedFindings(folder).write([]),
+    DATABASE: open_database,
+}
+
+
+def test_no_writer_of_the_state_forgets_it():
+    """They create their files with `bao_backup.ownership`."""
+    creates = re.compile(
+        r"\.mkdir\(|makedirs|os\.open\(.*O_CREAT|\.write_(text|bytes)\(|\.touch\(|\.open\(\"[wax]"
+    )
+    files = [
+        file
+        for package in ("adapters/local", "adapters/notify", "managers")
+        for file in (ROOT / "src/bao_backup" / package).rglob("*.py")
+    ]
+    assert len(files) > 20
+    assert [file.name for file in files if creates.search(file.read_text())] == []
+
+
+@as_root
+def test_commands_leave_all_to_the_owner_of_the_target(command, world, server):  # noqa: F811
+    """Folders, backups, receipts, statements and the history."""
+    assert server.address
+    os.chown(world.target, USER, GROUP)
+    for line in ("check", "backup", "backup", "prune --max-count 1", "verify --all", "pin latest"):
+        answer = command(*line.split())
+        assert (answer.code, "chown" in answer.err) == (0, False), answer.err
+        assert owners(world.target) == {(USER, GROUP)}, line
+
+
+@as_root
+@pytest.mark.parametrize("name", WRITERS)
+def test_what_root_creates_is_the_users(theirs, name):
+    """Also with an umask that leaves nothing to others."""
+    before = os.umask(0o077)
+    try:
+        WRITERS[name](theirs)
+    finally:
+        os.umask(before)
+    assert owners(theirs) == {(USER, GROUP)}
+
+
+@as_root
+def test_the_side_files_of_the_database(theirs):
+    """They exist while root reads the state."""
+    open_database(theirs)
+    with closing(Database(theirs / DATABASE, Access.READ)):
+        assert len(list(theirs.iterdir())) == 3
+        assert owners(theirs) == {(USER, GROUP)}
+
+
+@as_root
+def test_threads_that_need_the_same_new_folder(theirs):
+    """None writes into it before it is the user's."""
+    store = FolderStore(str(theirs))
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda each: store.create(f"{each // 8}/a/{each}", b""), range(160)))
+    assert owners(theirs) == {(USER, GROUP)}
+
+
+@as_root
+@pytest.mark.parametrize("link", [os.symlink, os.link], ids=["symbolic", "hard"])
+@pytest.mark.parametrize("name", WRITERS)
+def test_a_link_leads_nowhere(theirs, tmp_path, name, link):
+    """Root's own file or folder gets no other owner and no other content."""
+    file = tmp_path / "file"
+    file.write_text("root's")
+    link(tmp_path if link is os.symlink and "." not in name else file, theirs / name)
+    if name == "findings.partial":  # it never raises
+        WRITERS[name](theirs)
+    else:
+        with pytest.raises(BaoBackupError):
+            WRITERS[name](theirs)
+    assert (list(tmp_path.iterdir()), file.read_text(), owners(tmp_path)) == ([file], "root's", {(0, 0)})
+
+
+@as_root
+def test_nothing_is_removed_through_a_link(theirs, tmp_path):
+    """`trigger` removes the folders of gates that ended."""
+    (tmp_path / "kept").mkdir()
+    (theirs / "gates").symlink_to(tmp_path)
+    RunFolder(theirs / "gates" / "kept").remove()
+    assert (tmp_path / "kept").is_dir()
+
+
+@as_root
+def test_a_share_that_refuses_is_one_warning(command, world, server, monkeypatch):  # noqa: F811
+    """As NFS with root_squash. The backup is made."""
+
+    def refuse(*_):
+        raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
+
+    assert server.address
+    os.chown(world.target, USER, GROUP)
+    monkeypatch.setattr(os, "fchown", refuse)
+    answer = command("backup", "--quiet")
+    (warning,) = answer.err.splitlines()
+    assert (answer.code, f"chown -R {USER} {world.target}" in warning) == (0, True)
+
+
+@as_root
+@pytest.mark.parametrize("name", sorted(WRITERS.keys() - {"findings.partial"}))
+def test_an_error_names_the_foreign_file_and_its_repair(theirs, name):
+    """As an earlier release left it. The reason has both: retention reports no hint."""
+    is_folder = "." not in name
+    (theirs / name).mkdir(0o700) if is_folder else (theirs / name).touch(0o600)
+    with as_user(), pytest.raises(BaoBackupError) as raised:
+        WRITERS[name](theirs)
+    repair = f"chown -R {USER} {theirs / name if is_folder else theirs}"
+    assert f"{theirs / name} belongs to root; as root, run {repair}" in raised.value.why
+
+
+@as_root
+def test_a_stranger_is_told_no_repair(theirs):
+    """It would take the folder from its owner."""
+    os.chown(theirs, USER + 1, GROUP)
+    with as_user(), pytest.raises(BaoBackupError) as raised:
+        WRITERS["default"](theirs)
+    assert "chown" not in raised.value.message
