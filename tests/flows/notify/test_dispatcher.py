@@ -194,3 +194,23 @@ def test_the_ping_follows_the_worst_finding_and_the_loop():
     scene.run({"a": ()}, after=600, alive=False)
     assert [each.kind for each in scene.inboxes["ping"]] == ["start", "success", "success", "failure"]
     assert scene.saves == 0
+
+
+@pytest.mark.parametrize(("period", "count"), [("daily", 8), ("weekly", 1)])
+def test_a_summary_comes_once_in_each_period(period, count):
+    """Restarts repeat none, and a receiver that is down gets it late. The others get none."""
+    scene = Scene("ops", "other")
+    inbox = scene.inboxes["ops"]
+    inbox.role = Role("webhook", summary=period)
+    for hour in range(0, 8 * 24, 4):
+        inbox.down = hour in {28, 32}
+        scene.restart()
+        scene.run({"a": (WARNING,), "b": ()}, after=4 * 3600 if hour else 1)
+    summaries = [each for each in inbox if each.kind == "summary"]
+    assert len({each.id for each in summaries}) == len(summaries) == count
+    assert "summary" not in {each.kind for each in scene.inboxes["other"]}
+    assert "of 2 clusters: 2 backed up, 0 verified, 0 drilled." in summaries[0].text
+    assert f"{2 if period == 'weekly' else 0} backed up" in summaries[-1].text
+    data = json.loads(summaries[0].to_json())["data"]
+    assert [each["cluster"] for each in data["summary"]["clusters"]] == ["ns/a", "ns/b"]
+    assert [(each["cluster"], each["code"]) for each in data["findings"]] == [("ns/a", "BackupFailing")]

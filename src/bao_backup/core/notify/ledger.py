@@ -57,19 +57,22 @@ class Entry(Value, frozen=True, kw_only=True):
 
 #: Receiver -> its entries.
 Ledger = dict[str, dict[Key, Entry]]
+#: Receiver -> the beginning of the period in which it got its last summary.
+Summaries = dict[str, Moment]
 
 
 class _Stored(Value, frozen=True, kw_only=True):
     notifications: Literal[1]
     entries: tuple[tuple[Key, str, Entry], ...] = ()
     clusters: Roster = msgspec.field(default_factory=dict)
+    summaries: Summaries = msgspec.field(default_factory=dict)
 
 
-def encode_ledger(ledger: Ledger, roster: Roster | None = None) -> bytes:
-    """The ledger and the roster as JSON. It has no URL, and no finding's message."""
+def encode_ledger(ledger: Ledger, roster: Roster | None = None, summaries: Summaries | None = None) -> bytes:
+    """All that is remembered, as JSON. It has no URL, and no finding's message."""
     entries = ((key, name, entry) for name, own in ledger.items() for key, entry in own.items())
     in_order = tuple(sorted(entries, key=lambda each: each[:2]))
-    stored = _Stored(notifications=1, entries=in_order, clusters=roster or {})
+    stored = _Stored(notifications=1, entries=in_order, clusters=roster or {}, summaries=summaries or {})
     return msgspec.json.encode(stored, order="deterministic")
 
 
@@ -84,6 +87,11 @@ def decode_ledger(content: bytes) -> Ledger:
 def decode_roster(content: bytes) -> Roster:
     """As `decode_ledger`, for the roster."""
     return _decode(content).clusters
+
+
+def decode_summaries(content: bytes) -> Summaries:
+    """As `decode_ledger`, for the summaries."""
+    return _decode(content).summaries
 
 
 def _decode(content: bytes) -> _Stored:

@@ -8,20 +8,21 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
-from uuid import uuid4
+from uuid import NAMESPACE_URL, uuid4, uuid5
 
 from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.backups import awaits_retry
 from bao_backup.core.health.evidence import Absence, absence_of
-from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.health.finding import Code, Finding, Severity, found, worst_first
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.roster import Roster, follow, removals
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
 from bao_backup.core.notify.message import Kind, Message, State
 from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
-from bao_backup.core.notify.receivers import unknown_receivers
+from bao_backup.core.notify.receivers import receivers_for, unknown_receivers
+from bao_backup.core.notify.summary import period_start, summary_of
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
 from bao_backup.ports.notifier import LedgerStore, Notifier, Notifiers, without_pings
@@ -111,6 +112,8 @@ class Dispatcher:
                     self._start(
                         channel, message_of(self._ledger.entries, name, notices, self._source, fleet.at)
                     )
+                elif channel.notifier.role.summary and alive and fleet.clusters:
+                    self._sum_up(name, channel, fleet, current, told)
         removed = worst_first(
             replace(each, subject=place) for place, each in removals(self._ledger.roster, fleet.at)
         )
@@ -178,6 +181,30 @@ class Dispatcher:
         message = Message(id=uuid4().hex, kind=kind, time=fleet.at, source=self._source, notices=notices)
         self._start(channel, message)
 
+    def _sum_up(
+        self, name: str, channel: _Channel, fleet: Fleet, current: Mapping[Key, Open], told: Notifiers
+    ) -> None:
+        """Send a summary in each period but the one in which it was asked for."""
+        period, ledger = channel.notifier.role.summary, self._ledger
+        start = period_start(period, fleet.at)
+        if name not in ledger.summaries or ledger.summaries[name] > start:  # the clock may have been set back
+            ledger.summaries = ledger.summaries | {name: start}
+        if ledger.summaries[name] == start:
+            return
+        own = [each for each in fleet.clusters if name in receivers_for(each.notify, told.keys())]
+        keys = (key for key in current if not own or key in ledger.entries.get(name, {}))
+        notices = [notice_of(key.cluster, current[key].finding, State.REMINDER) for key in keys]
+        message = Message(
+            id=f"msg_{uuid5(NAMESPACE_URL, f'{name} {self._source} {start}').hex}",
+            kind=Kind.SUMMARY,
+            time=fleet.at,
+            source=self._source,
+            notices=tuple(sorted(notices, key=lambda each: each.severity != Severity.CRITICAL)),
+            open=len(notices),
+            summary=summary_of(own or fleet.clusters, period, fleet.at),
+        )
+        self._start(channel, message)
+
     def _start(self, channel: _Channel, message: Message) -> None:
         def send() -> None:
             try:
@@ -199,6 +226,11 @@ class Dispatcher:
         if message is not None and message.kind is Kind.FINDINGS:
             self._note(name, message, channel.error)
         if message is None or channel.error is not None:
+            return
+        if message.kind is Kind.SUMMARY:
+            start = period_start(channel.notifier.role.summary, message.time)
+            self._ledger.summaries = self._ledger.summaries | {name: start}
+            self._log(f"sent {name} its summary", None)
             return
         channel.history = with_sent(channel.history, message.notices, self._clock.monotonic())
         channel.last_kind = message.kind

@@ -6,7 +6,14 @@ from collections.abc import Callable
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.roster import Roster
-from bao_backup.core.notify.ledger import Ledger, decode_ledger, decode_roster, encode_ledger
+from bao_backup.core.notify.ledger import (
+    Ledger,
+    Summaries,
+    decode_ledger,
+    decode_roster,
+    decode_summaries,
+    encode_ledger,
+)
 from bao_backup.ports.notifier import LedgerStore
 
 
@@ -29,15 +36,17 @@ class SavedLedger:
     Attributes:
         entries: the ledger.
         roster: the clusters that the manager backs up. It is stored with the ledger.
+        summaries: when each receiver got its last one. They are stored with it, too.
         trouble: why the store failed at the last `sync`.
     """
 
     def __init__(self, store: LedgerStore, warn: Callable[[BaoBackupError], None]) -> None:
         self.entries: Ledger = {}
         self.roster: Roster = {}
+        self.summaries: Summaries = {}
         self.trouble: BaoBackupError | None = None
         self._store, self._warn = store, warn
-        self._saved: tuple[Ledger, Roster] | None = None
+        self._saved: tuple[Ledger, Roster, Summaries] | None = None
 
     @property
     def loaded(self) -> bool:
@@ -48,13 +57,14 @@ class SavedLedger:
         """Load the ledger if that has not succeeded yet, then save what has changed."""
         try:
             if self._saved is None:
-                stored, roster = self._saved = self._decode(self._store.load())
+                stored, roster, summaries = self._saved = self._decode(self._store.load())
                 names = stored.keys() | self.entries.keys()
                 self.entries = {name: stored.get(name, {}) | self.entries.get(name, {}) for name in names}
                 self.roster = roster | self.roster
-            if (self.entries, self.roster) != self._saved:
-                self._store.save(encode_ledger(self.entries, self.roster))
-                self._saved = self.entries, self.roster
+                self.summaries = summaries | self.summaries
+            if (current := (self.entries, self.roster, self.summaries)) != self._saved:
+                self._store.save(encode_ledger(*current))
+                self._saved = current
         except BaoBackupError as error:
             if self.trouble is None:
                 self._warn(error)
@@ -62,9 +72,9 @@ class SavedLedger:
         else:
             self.trouble = None
 
-    def _decode(self, content: bytes) -> tuple[Ledger, Roster]:
+    def _decode(self, content: bytes) -> tuple[Ledger, Roster, Summaries]:
         try:
-            return decode_ledger(content), decode_roster(content)
+            return decode_ledger(content), decode_roster(content), decode_summaries(content)
         except BaoBackupError as error:
             self._warn(error)
-            return {}, {}
+            return {}, {}, {}
