@@ -112,7 +112,8 @@ class Transport:
 
     def _check(self, url: str) -> None:
         if urlsplit(url).scheme not in ("http", "https") or (is_exposed(url) and not self._nearby):
-            raise plain_http_refused(self.doing, url)
+            why = f"a secret would be sent to {urlsplit(url).hostname} without TLS"
+            raise ConfigurationError(self.doing, why, hint="give the service an https URL")
 
     def _ask(self, method: str, url: str, headers: Mapping[str, str], body: bytes | None) -> HttpAnswer:
         asking, brief = self.asking, self._nearby and url.startswith("http:")
@@ -130,12 +131,6 @@ class Transport:
                     raise
             asking.wait(pause)
         return attempt()
-
-
-def plain_http_refused(doing: str, url: str) -> ConfigurationError:
-    """The error for a request that would expose a secret."""
-    why = f"a secret would be sent to {urlsplit(url).hostname} without TLS"
-    return ConfigurationError(doing, why, hint="give the service an https URL")
 
 
 def none_found(doing: str, answer: str, remedy: str) -> StorageLoginError:

@@ -13,7 +13,6 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.plain_http import is_exposed
 from bao_backup.net.proxy import proxy_for
-from bao_backup.net.tls import trusting as trusting  # noqa: PLC0414
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.

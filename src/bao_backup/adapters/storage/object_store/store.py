@@ -14,7 +14,6 @@ from obstore.exceptions import InvalidPathError
 
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import NOWHERE
-from bao_backup.adapters.storage.http.proxy import is_plain, shown_proxy
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
 from bao_backup.adapters.storage.object_store.lost_answers import find_arrived, write_once
@@ -33,6 +32,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import DEAD_AFTER, MAX_PARTS, MIB, check_key, check_prefix
+from bao_backup.net.proxy import read_proxy
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
@@ -98,10 +98,10 @@ class CloudStore:
         self._location = place.location
         self._translator = place.translator
         proxy = (getattr(place.client, "client_options", None) or {}).get("proxy_url", "")
-        self._translator.proxy = "" if proxy in ("", NOWHERE) else shown_proxy(proxy)
+        self._translator.proxy = "" if proxy in ("", NOWHERE) else str(read_proxy("the target", proxy))
         self._check = place.check
-        self._short_page = place.short_page if is_plain(proxy) else None
-        self._tiers = place.tiers if is_plain(proxy) else None
+        self._short_page = place.short_page
+        self._tiers = place.tiers
         self._upload_client = place.upload_client or (lambda _key, _source: None)
         self._target = target
         of_class = {"Storage-Class": target.storage_class} if target.storage_class else {}

@@ -11,6 +11,7 @@ from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
 from bao_backup.adapters.storage.s3.endpoints import amazon_url, is_amazon
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.plain_http import is_exposed
 
 STS_ENDPOINT = "spec.backup.target.s3.stsEndpoint"
 #: The service with the keys of a task on Amazon ECS (Amazon ECS Developer Guide, "Task IAM role").
@@ -90,8 +91,8 @@ def container_service(environment: Mapping[str, str]) -> str:
         host, _ = parts.hostname or "", parts.port
     except ValueError:
         parts, host = urlsplit(""), ""
-    near = host == "localhost" or host in OF_CONTAINERS or _is_loopback(host)
-    if not host or parts.username or not (parts.scheme == "https" or (parts.scheme == "http" and near)):
+    usable = host and not parts.username and parts.scheme in ("http", "https")
+    if not usable or (is_exposed(url) and host not in OF_CONTAINERS):
         raise ConfigurationError(
             f"read {name}",
             "it is neither an https URL nor an address of this machine",
@@ -126,7 +127,3 @@ def _is_address(host: str) -> bool:
     except ValueError:
         return False
     return True
-
-
-def _is_loopback(host: str) -> bool:
-    return _is_address(host) and ip_address(host).is_loopback

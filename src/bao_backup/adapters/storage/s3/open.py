@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import os
-import ssl
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import cache, partial
-from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
 from msgspec.structs import replace
@@ -20,11 +19,9 @@ from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCreden
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import (
     DEAD_URL,
-    checked_authorities,
     client_options,
     retry_options,
     split_endpoint,
-    trusting,
 )
 from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE, ListingPage, page_query, read_page
@@ -37,24 +34,24 @@ from bao_backup.adapters.storage.s3.identity import (
     IssuedKeys,
     Keys,
     choose_identity,
-    has_profile,
     is_store,
 )
 from bao_backup.adapters.storage.s3.locks import Locks, expects_locks
 from bao_backup.adapters.storage.s3.part_checksums import cheaper_client
 from bao_backup.adapters.storage.s3.region import EitherRegion, named_region
 from bao_backup.adapters.storage.s3.requests import Bucket, S3Requests
+from bao_backup.adapters.storage.s3.settings import authorities_of, region_of_profile, with_settings
 from bao_backup.adapters.storage.s3.tiers import S3Tiers
 from bao_backup.adapters.storage.s3.unfinished_uploads import UnfinishedUploads
 from bao_backup.core.bounds import bounded_time
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageError, StorageLoginError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
+from bao_backup.net.tls import trusting
 from bao_backup.ports import Store
 
 if TYPE_CHECKING:
@@ -93,32 +90,39 @@ def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None 
         ConfigurationError: target or credentials cannot work.
     """
     location = f"s3://{target.bucket}"
-    target = replace(target, endpoint=target.endpoint or _endpoint(os.environ))
+    target, environment = with_settings(target, credentials, f"open {location}")
     _check(target, f"open {location}")
     region = target.region or credentials.get("region", "")
-    of_profile = "" if region else _region_of_profile(target, credentials, location)
+    of_profile = "" if region else region_of_profile(target, credentials, f"open {location}")
     # A profile that nobody has named may be meant for other buckets, as AWS_REGION may.
-    region = region or (os.environ.get("AWS_PROFILE") and of_profile) or DEFAULT_REGION
-    named = named_region(credentials, os.environ) if of_profile in {"", DEFAULT_REGION} else of_profile
-    store = _open_in(region, target, credentials, again)
-    if region != DEFAULT_REGION or named in {"", DEFAULT_REGION}:
-        return store
-    try:
-        return cast("Store", EitherRegion(_open_in(named, target, credentials, again), store))
-    except ConfigurationError:
-        return store  # a variable that is meant for another program names no region
+    last = region or (os.environ.get("AWS_PROFILE") and of_profile) or DEFAULT_REGION
+    store: Store = _open_in(last, target, credentials, again, environment)
+    others = (of_profile, named_region(credentials, environment)) if region in {"", DEFAULT_REGION} else ()
+    for preferred in dict.fromkeys(others):
+        if preferred not in {"", last, DEFAULT_REGION}:
+            with suppress(ConfigurationError):  # a variable that is meant for another program names no region
+                store = cast(
+                    "Store", EitherRegion(_open_in(preferred, target, credentials, again, environment), store)
+                )
+    return store
 
 
-def _open_in(region: str, target: Target, credentials: Mapping[str, str], again: Again | None) -> CloudStore:
+def _open_in(
+    region: str,
+    target: Target,
+    credentials: Mapping[str, str],
+    again: Again | None,
+    environment: Mapping[str, str],
+) -> CloudStore:
     location = f"s3://{target.bucket}"
-    endpoint = target.endpoint or amazon_url("s3", region, os.environ)
+    endpoint = target.endpoint or amazon_url("s3", region, environment)
     url, in_host = bucket_url(endpoint, target.bucket, path_style=target.use_path_style)
 
     def choose(given: Mapping[str, str]) -> Identity:
         return choose_identity(target, given, region, os.environ, f"open {location}")
 
     fresh = ReloadedCredentials(choose(credentials), choose, again, credentials)
-    authorities = authorities_of(credentials, os.environ)
+    authorities = authorities_of(credentials, environment)
     translator = Translator(location, STORE)
     keys = S3CredentialProvider(_fetching(fresh, target, authorities, translator), translator)
 
@@ -274,52 +278,6 @@ def _config(target: Target, region: str, url: str, *, in_host: bool) -> S3Config
     if target.kms_key:
         config["sse_kms_key_id"] = target.kms_key
     return config
-
-
-def _endpoint(environment: Mapping[str, str]) -> str:
-    """The store's URL from the environment, as in AWS's tools. Empty: Amazon's own."""
-    if environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "").strip().lower() == "true":
-        return ""
-    names = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-    return next((url for name in names if (url := environment.get(name, "").strip())), "")
-
-
-def _region_of_profile(target: Target, credentials: Mapping[str, str], location: str) -> str:
-    # Keys for another store than Amazon's have nothing to do with a profile that nobody has named.
-    keys = "accessKeyId" in credentials or "AWS_ACCESS_KEY_ID" in os.environ
-    foreign = keys and target.endpoint and not os.environ.get("AWS_PROFILE")
-    if foreign or not has_profile(os.environ):
-        return ""
-    from bao_backup.adapters.storage.s3.profile import region_of_profile  # noqa: PLC0415 - a person's
-
-    try:
-        return region_of_profile(f"open {location}")
-    except StorageLoginError:
-        if os.environ.get("AWS_PROFILE"):
-            raise
-        return ""  # if the login is that of the profile, it reports this
-
-
-def authorities_of(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
-    """The private CAs in PEM: caCert beside the credentials, and those in AWS_CA_BUNDLE."""
-    found = checked_authorities(credentials.get("caCert", ""), "read caCert beside the storage credentials")
-    file = environment.get("AWS_CA_BUNDLE", "").strip()
-    if not file:
-        return found
-    doing = f"read AWS_CA_BUNDLE, {file}"
-    try:
-        if _is_system_file(file):
-            return found
-        bundle = checked_authorities(decode_text(Path(file).read_bytes(), "replace") or " ", doing)
-    except OSError as error:
-        raise ConfigurationError(doing, (error.strerror or "unreadable").lower()) from error
-    return "\n".join(part for part in (found, bundle) if part)
-
-
-def _is_system_file(file: str) -> bool:
-    """Whether this is the system's CA file, which is trusted anyway. Reading it twice would be slow."""
-    systems = ssl.get_default_verify_paths().cafile
-    return systems is not None and os.path.samefile(file, systems)
 
 
 def _confirm_encryption(requests: S3Requests, target: Target, wanted: str, stored: Stored) -> None:

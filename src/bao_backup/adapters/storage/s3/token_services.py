@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import ssl
 from base64 import urlsafe_b64decode
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -40,7 +41,8 @@ from bao_backup.adapters.storage.s3.identity import (
     Profile,
     WebIdentity,
 )
-from bao_backup.adapters.storage.s3.profile import fetch_profile
+from bao_backup.adapters.storage.s3.profile import fetch_profile, read_profile
+from bao_backup.adapters.storage.s3.settings import authorities_of
 from bao_backup.core.errors.storage import (
     StorageError,
     StorageLoginError,
@@ -101,11 +103,24 @@ def fetch(
             return by_web_identity(identity, asking)
         case Profile():
             with using(identity.in_words, asking.translator):
-                return fetch_profile(identity, asking.doing)
+                return _by_profile(identity, asking)
         case ContainerIdentity():
             return by_container(identity, asking)
         case InstanceIdentity():
             return by_instance(identity, asking)
+
+
+def _by_profile(identity: Profile, asking: RequestContext) -> IssuedKeys:
+    doing = f"{asking.doing} with {identity.in_words}"
+    authorities = authorities_of({}, read_profile(doing).variables)
+
+    def trust() -> ssl.SSLContext:
+        context = asking.context()
+        if authorities:
+            context.load_verify_locations(cadata=authorities)
+        return context
+
+    return fetch_profile(identity, doing, _Http(Transport(asking._replace(context=trust), doing)).send)
 
 
 def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys:

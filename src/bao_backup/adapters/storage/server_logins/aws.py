@@ -17,7 +17,7 @@ from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.s3.endpoints import amazon_url
 from bao_backup.adapters.storage.s3.identity import REMEDY, Keys, choose_identity
-from bao_backup.adapters.storage.s3.open import authorities_of
+from bao_backup.adapters.storage.s3.settings import authorities_of
 from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.adapters.storage.s3.token_services import fetch
 from bao_backup.adapters.storage.server_logins.hints import with_hint
