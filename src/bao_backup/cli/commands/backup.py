@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 
 import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
+from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.backups import class_option
@@ -146,7 +148,7 @@ def _refuse_during_restore(settings: RunSettings, state: Path, *, by_default: bo
         settings.namespace, settings.name, settings.bao.connection.addresses, by_name=True
     )
     try:
-        who = RestoreLocks(state, overwritten).under_way()
+        who = _who_restores(state, lambda: RestoreLocks(state, overwritten).under_way())
     except BaoBackupError as error:
         if not by_default:
             raise
@@ -155,6 +157,14 @@ def _refuse_during_restore(settings: RunSettings, state: Path, *, by_default: bo
     if who:
         doing, why = f"back up {settings.namespace}/{settings.name}", f"{who} restores into it"
         raise ConfigurationError(doing, why, hint="wait until the restore has ended")
+
+
+def _who_restores(state: Path, ask: Callable[[], str]) -> str:
+    try:
+        return within(FILE_SECONDS, ask)
+    except TimeoutError as error:
+        hint = "check that its disk answers"
+        raise ConfigurationError(f"read the state in {state}", str(error.strerror), hint=hint) from error
 
 
 def _answer(done: Result, output: str) -> None:

@@ -10,7 +10,7 @@ from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, drill_options
 from bao_backup.cli.selection.snapshot import find_snapshot
-from bao_backup.cli.selection.waiting import seconds_of
+from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.text import size_in_words
 from bao_backup.executor.tasks.frame import run_task
@@ -69,6 +69,7 @@ def drill_command(
             DRILL,
             lambda: options.order(find_snapshot(what, source), reporter),
             seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
             result_file=result,
             reporter=reporter,
         )

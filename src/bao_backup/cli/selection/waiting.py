@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import timedelta
 from math import inf
 from typing import Any, TypeVar
 
 import click
 
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.settings import DEFAULT_DEADLINE
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.flows.leader import LeaderRetryPolicy
 from bao_backup.terminal.confirm import is_terminal
@@ -60,3 +64,13 @@ def seconds_of(timeout: str | None) -> float | None:
     if duration <= timedelta():
         raise ConfigurationError(f"read --timeout {timeout!r}", "expected a duration of more than 0")
     return duration.total_seconds()
+
+
+def longest_pause(source: ClusterSelection) -> float:
+    """How many seconds a task may make no progress: as long as a whole backup of its cluster may take."""
+    if source.config is not None and source.target is None:
+        # The task reports a document that cannot be read.
+        with suppress(BaoBackupError), open_document(source.config, source.cluster) as document:
+            if document.spec.backup is not None:
+                return document.spec.backup.active_deadline_seconds
+    return DEFAULT_DEADLINE

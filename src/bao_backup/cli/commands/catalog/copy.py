@@ -12,7 +12,7 @@ from bao_backup.cli.commands.catalog.verify import print_verdicts
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_target, select_backups
-from bao_backup.cli.selection.waiting import seconds_of
+from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.overrides import copies_with
@@ -83,6 +83,7 @@ def copy_command(
             COPY,
             load,
             seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
             result_file=result,
             reporter=reporter,
         )

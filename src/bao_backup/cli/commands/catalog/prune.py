@@ -12,6 +12,7 @@ import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.catalog.retention import Plan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
@@ -94,6 +95,7 @@ def _age(text: str) -> timedelta:
     help="Prune the backups of this cluster id, if clusters share the folder. Default: the newest backup's.",
 )
 @click.option("--dry-run", is_flag=True, help="Print the plan with its reasons, and delete nothing.")
+@click.option("--timeout", metavar="DURATION", help="Leave the rest to the next prune after this time.")
 @result_option
 def prune_command(
     *,
@@ -102,6 +104,7 @@ def prune_command(
     given: dict[str, Any],
     cluster_id: str,
     dry_run: bool,
+    timeout: str | None,
     result: Path | None,
 ) -> int:
     """Apply the retention policy to the cluster's backups, and print the reason for each decision.
@@ -131,7 +134,13 @@ def prune_command(
     # A manager kills its run when the time is over: end before that, with a result.
     seconds = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
     done, _ = run_task(
-        PRUNE, load, seconds=lambda: seconds, result_file=result, reporter=LogReporter(), on_plan=show
+        PRUNE,
+        load,
+        seconds=lambda: seconds_of(timeout) or seconds,
+        pause=lambda: longest_pause(source),
+        result_file=result,
+        reporter=LogReporter(),
+        on_plan=show,
     )
     print_message(done.summary)
     if output == "json":

@@ -11,7 +11,7 @@ from click.core import ParameterSource
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.cli.selection.waiting import seconds_of
+from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, last_read
 from bao_backup.core.resolve.overrides import scrub_with
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words
@@ -92,7 +92,12 @@ def scrub_command(
         return 0
     with reporter_for(quiet=quiet) as reporter:
         outcome, done = run_task(
-            SCRUB, load, seconds=lambda: seconds_of(timeout), result_file=result, reporter=reporter
+            SCRUB,
+            load,
+            seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
+            result_file=result,
+            reporter=reporter,
         )
     announce(done)
     _show(outcome, output, quiet=quiet)

@@ -7,21 +7,21 @@ from collections.abc import Sequence
 
 import click
 
-from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.text import size_in_words
-from bao_backup.executor.tasks.verdicts import collect_verdicts
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
-from bao_backup.flows.run_context import RunContext
+from bao_backup.executor.tasks.frame import run_task
+from bao_backup.executor.tasks.table import VERIFY
+from bao_backup.executor.tasks.verify import VerifyRequest
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table, quiet_option
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
 
 EPILOG = """\b
 Examples:
@@ -47,6 +47,7 @@ _NOT_CHECKED = "Not checked"
 )
 @click.option("--unproven", is_flag=True, help="Verify all backups that are unproven or damaged.")
 @time_options
+@click.option("--timeout", metavar="DURATION", help="End after this time. Default: no limit.")
 @quiet_option
 def verify_command(
     *,
@@ -56,6 +57,7 @@ def verify_command(
     everything: bool,
     unproven: bool,
     selection: Selection,
+    timeout: str | None,
     quiet: bool,
 ) -> int:
     """Read the backup KEY (or "latest", or --all) again, and verify it against its checksums and receipt.
@@ -70,29 +72,31 @@ def verify_command(
     if key is not None and not selection.is_all:
         why = "--since, --until and --class need --all or --unproven, and cannot select a KEY"
         raise ConfigurationError("choose what to verify", why, hint="leave them out")
-    selected = select_backups(source, key=key or "")
-    if key is not None:
-        backups = [selected.find_readable(key)]
-    else:
-        stored = selected.backups()
-        backups = [b for b in selection.of(stored) if everything or not b.proven]
-        if everything and not stored:
-            doing = f"verify {selected.store.location}/{selected.prefix}"
-            hint = "correct the target or the cluster; a cluster without backups needs one"
-            raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
-        if everything and not backups and not quiet:
-            print_message(f"no backup matches the selection; the cluster has {len(stored)}")
-    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
-        context = RunContext(SystemClock(), stop, reporter)
-        flow = VerifyFlow(
-            selected.namespace,
-            selected.name,
-            selected.store,
-            context,
-            selected.signing_key,
-            selected.target.target,
+
+    def load() -> VerifyRequest:
+        selected = select_backups(source, key=key or "")
+        if key is not None:
+            backups = [selected.find_readable(key)]
+        else:
+            stored = selected.backups()
+            backups = [b for b in selection.of(stored) if everything or not b.proven]
+            if everything and not stored:
+                doing = f"verify {selected.store.location}/{selected.prefix}"
+                hint = "correct the target or the cluster; a cluster without backups needs one"
+                raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
+            if everything and not backups and not quiet:
+                print_message(f"no backup matches the selection; the cluster has {len(stored)}")
+        return VerifyRequest(selected, backups)
+
+    with reporter_for(quiet=quiet) as reporter:
+        collected, _ = run_task(
+            VERIFY,
+            load,
+            seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
+            result_file=None,
+            reporter=reporter,
         )
-        collected = collect_verdicts(flow.verify_all(backups))
     possible = (VerifyVerdict.PROVEN, VerifyVerdict.ADOPTED, VerifyVerdict.FAILED)
     return print_verdicts(*collected, possible, output=output, quiet=quiet)
 

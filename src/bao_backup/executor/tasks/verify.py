@@ -1,0 +1,60 @@
+"""The task `verify`: reads the backups that a person chose, and verifies them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.result import failed
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.tasks.verdicts import collect_verdicts, result_of_verdicts
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
+from bao_backup.flows.run_context import RunContext
+
+
+class VerifyRequest(NamedTuple):
+    """A cluster, and those of its backups that are to be read."""
+
+    selected: SelectedBackups
+    backups: Sequence[StoredBackup]
+
+
+class Verified(NamedTuple):
+    """The verdicts. After a signal or the deadline: those until then, and the error."""
+
+    verdicts: list[VerifiedBackup]
+    error: InterruptedRunError | None
+
+
+def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
+    """The flow. Nothing is read yet."""
+    selected = request.selected
+    return VerifyFlow(
+        selected.namespace,
+        selected.name,
+        selected.store,
+        context,
+        selected.signing_key,
+        selected.target.target,
+    )
+
+
+def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> Verified:
+    """Read the backups."""
+    return Verified(*collect_verdicts(flow.verify_all(request.backups)))
+
+
+def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
+    """The result for receivers. A backup that failed matters more than an early end."""
+    message = f"{count_in_words(len(done.verdicts), 'backup')} read"
+    result = result_of_verdicts(
+        done.verdicts, reason="Verified", message=message, started=started, finished=finished
+    )
+    if done.error is not None and result.succeeded:
+        return failed(done.error, started=started, finished=finished)
+    return result
