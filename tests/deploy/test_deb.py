@@ -1,8 +1,10 @@
-"""The Debian package: `apt` installs it, the program runs, the service has its user; and removes it."""
+"""The Debian package and its page, under a real systemd: from `apt install` to a backup and a drill."""
 
 from __future__ import annotations
 
+import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,30 +12,52 @@ from pathlib import Path
 
 import pytest
 from tests.deploy.rendering import ROOT
-from tests.harness import trust
+from tests.harness import debian, trust
 
 pytestmark = pytest.mark.servers
 
-#: A machine like this one, whose changes stay in memory.
-MACHINE = """
-mount -t tmpfs none "$1"
-mkdir "$1/changes" "$1/work" "$1/copy"
-mount -t overlay overlay -o "lowerdir=/,upperdir=$1/changes,workdir=$1/work" "$1/copy"
-mount -t proc proc "$1/copy/proc"
-mount --rbind /dev "$1/copy/dev"
-cp "$2" "$1/copy/package.deb"
-exec chroot "$1/copy" sh -ec "$3"
-"""
-INSTALL = """
-export DEBIAN_FRONTEND=noninteractive LC_ALL=C
-cd /
-apt-get install --quiet --yes ./package.deb >/dev/null
+PAGE = ROOT / "docs/start/embedded.md"
+SERVER = {
+    "storage": {"raft": {"path": "/tmp/raft", "node_id": "one", "performance_multiplier": 1}},
+    "listener": {"tcp": {"address": "127.0.0.1:8200", "tls_disable": True}},
+    "api_addr": "http://127.0.0.1:8200",
+    "cluster_addr": "https://127.0.0.1:8201",
+}
+TRIAL = """
+export DEBIAN_FRONTEND=noninteractive LC_ALL=C HOME=/tmp BAO_ADDR=http://127.0.0.1:8200
+trap 'journalctl --no-pager -u bao-backup' ERR
+eventually() { for _ in $(seq 400); do if "$@" >/dev/null 2>&1; then return; fi; sleep 0.5; done; "$@"; }
+says() { local words=$1; shift; "$@" | grep -E "$words"; }
+cp /trial/bao /usr/local/bin/bao
+mkdir /tmp/raft
+bao server -config=/trial/server.json >/tmp/server.log 2>&1 &
+eventually says Initialized bao status
+bao operator init -key-shares=1 -key-threshold=1 >/tmp/init
+bao operator unseal "$(sed -n 's/^Unseal Key 1: //p' /tmp/init)" >/dev/null
+TOKEN=$(sed -n 's/^Initial Root Token: //p' /tmp/init)
+eventually env BAO_TOKEN="$TOKEN" bao token lookup
+
+apt-get install --quiet --yes /trial/bao-backup_*.deb >/dev/null
 bao-backup --version
 kubectl-bao_backup --version
-su -s /bin/sh bao-backup -c 'bao-backup schema >/dev/null && test -r /etc/bao-backup/secrets'
-systemd-analyze verify /usr/lib/systemd/system/bao-backup.service
+systemd-analyze verify --man=no /usr/lib/systemd/system/bao-backup.service
+. /trial/page
+sed -i 's/0 6 \\* \\* 0/* * * * */' clusters.yaml
+eventually says 'Drill(Completed|Failed)' journalctl -u bao-backup
+says DrillCompleted journalctl -u bao-backup
+bao-backup health
+
+# Without what drills need, it says so, and backups go on.
+mkdir /etc/systemd/system/bao-backup.service.d
+printf '[Service]\\nRestrictNamespaces=true\\n' > /etc/systemd/system/bao-backup.service.d/strict.conf
+systemctl daemon-reload
+systemctl restart bao-backup
+eventually says DrillsImpossible bao-backup health
+bao-backup trigger vault --wait
+
 apt-get remove --quiet --yes bao-backup >/dev/null
 test ! -e /usr/lib/bao-backup
+echo the end
 """
 
 
@@ -55,11 +79,24 @@ def run(*command: str | Path, **variables: str) -> str:
     os.geteuid() != 0 or not shutil.which("dpkg-deb") or not Path("/usr/bin/python3").exists(),
     reason="needs root on Debian or Ubuntu, with Debian's Python",
 )
-def test_apt_installs_and_removes_the_package(tmp_path: Path) -> None:
+def test_from_the_package_to_a_drill(tmp_path: Path, server_binary: Path) -> None:
     """On a separate machine, a copy of this one."""
-    run(ROOT / "deploy" / "deb" / "build", tmp_path / "dist", PYTHON=sys.executable)
-    (package,) = (tmp_path / "dist").glob("*.deb")
-    (tmp_path / "machine").mkdir()
-    own = ("unshare", "--mount", "--pid", "--fork", "--propagation", "private")
-    out = run(*own, "sh", "-ec", MACHINE, "sh", tmp_path / "machine", package, INSTALL)
-    assert out.splitlines() == run(sys.executable, "-m", "bao_backup", "--version").splitlines() * 2
+    debian.require("systemd", "systemd-analyze")
+    trial, machine = tmp_path / "trial", tmp_path / "machine"
+    run(ROOT / "deploy" / "deb" / "build", trial, PYTHON=sys.executable)
+    shutil.copy(server_binary, trial / "bao")
+    (trial / "server.json").write_text(json.dumps(SERVER))
+    (trial / "page").write_text(PAGE.read_text().partition("```sh\n")[2].partition("```")[0])
+    (trial / "run").write_text(TRIAL)
+    machine.mkdir()
+    own = ("unshare", "--mount", "--cgroup", "--propagation", "private")
+    done = subprocess.run(
+        [*own, "sh", Path(__file__).with_name("machine.sh"), machine, trial],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    log = (trial / "log").read_text() if (trial / "log").exists() else done.stderr
+    assert log.endswith("the end\n"), log
+    assert log.count(run(sys.executable, "-m", "bao_backup", "--version")) == 2
+    assert re.search(r"drills +Passed", log)

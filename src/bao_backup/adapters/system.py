@@ -7,6 +7,7 @@ import os
 import resource
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -101,3 +102,13 @@ def keep_memory_private() -> None:
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is not None:
         prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
+
+
+def tell_systemd_ready() -> None:
+    """Let `systemctl start` return (sd_notify(3)). Without systemd, nothing happens."""
+    if address := os.environ.pop("NOTIFY_SOCKET", ""):
+        import socket  # noqa: PLC0415 - only the service needs it
+
+        # If nobody listens, nobody waits.
+        with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
+            channel.sendto(b"READY=1", "\0" + address[1:] if address.startswith("@") else address)

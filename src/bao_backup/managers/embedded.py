@@ -15,7 +15,7 @@ from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.published import PublishedFindings
 from bao_backup.adapters.local.runtime import LocalRuntime
-from bao_backup.adapters.system import SystemClock
+from bao_backup.adapters.system import SystemClock, tell_systemd_ready
 from bao_backup.core.catalog.names import run_nonce
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
@@ -30,7 +30,7 @@ from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.health import HealthBoard
-from bao_backup.managers.local_health import LocalClusters, StateWatch
+from bao_backup.managers.local_health import IsolationWatch, LocalClusters, StateWatch
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 from bao_backup.managers.watched_files import WatchedFiles
@@ -107,6 +107,7 @@ class LocalManager:
         self.health = HealthBoard(clock)
         self._began = False
         self._state = StateWatch(self.runtime, self.health, log, clock)
+        self._isolation = IsolationWatch(self.health, log, clock)
         if copy := self.runtime.database.copy:
             message = f"the manager's state was migrated; {copy} is the earlier one, for going back"
             log.write(message, reason="StateMigrated")
@@ -180,6 +181,7 @@ class LocalManager:
         self._take_documents()
         self.health.source = LocalClusters(self.runtime)
         self._began = True
+        tell_systemd_ready()
         self._log.write(
             f"managing {count_in_words(len(self.runtime.documents.entries), 'cluster')} of {self._files.path}"
         )
@@ -200,6 +202,7 @@ class LocalManager:
             try:
                 self._state.check()
                 self._take_documents()
+                self._isolation.check()
                 self.loop.nudge(self.runtime.poll())
                 self.loop.follow(self.runtime.managed())
             except BaoBackupError as error:
@@ -225,6 +228,7 @@ class LocalManager:
             self.runtime.database.put_complaints(complaints)
         self.health.report("files", file_findings(complaints, SystemClock().now()))
         self._files.taken(changes)
+        self._isolation.follow(self.runtime.documents.entries.values())
         self.loop.follow(self.runtime.managed())
         self.loop.nudge(changed)
 

@@ -20,6 +20,8 @@ from bao_backup.ports import Clock
 
 #: How long a loss of the state stays a finding after its repair.
 LOSS_SHOWN_FOR = timedelta(hours=1)
+#: How often an isolation that failed is tried again, in seconds.
+RETRY_EVERY = 600.0
 
 
 class LocalClusters:
@@ -110,3 +112,40 @@ class StateWatch:
         self._log.write(message, reason="StateLost", warning=True)
         # With its time as the cause, a second loss is told, too.
         self._lost = [found(Code.STATE_LOST, now, message, causes=(now.isoformat(timespec="seconds"),))]
+
+
+class IsolationWatch:
+    """Reports that drills cannot start under this manager's restrictions, before the first one is due."""
+
+    def __init__(self, health: HealthBoard, log: LineLog, clock: Clock) -> None:
+        self._health, self._log, self._clock = health, log, clock
+        self._wanted = self._works = False
+        self._tried: float | None = None
+
+    def follow(self, entries: Iterable[ClusterEntry]) -> None:
+        """Take note of whether any document has drills."""
+        backups = (each.document.spec.backup for each in entries if each.document)
+        self._wanted = any(each and each.drills and each.drills.server for each in backups)
+        if not self._wanted:
+            self._tried = None
+            self._health.report("isolation", ())
+        self.check()
+
+    def check(self) -> None:
+        """Try the isolation if that is due. Call it in the manager's loop."""
+        now, first = self._clock.monotonic(), self._tried is None
+        if not self._wanted or self._works or (self._tried is not None and now - self._tried < RETRY_EVERY):
+            return
+        from bao_backup.adapters.drill.server import try_isolation
+
+        self._tried = now
+        try:
+            try_isolation()
+        except BaoBackupError as error:
+            message = f"no drill can start, and backups go on: {error.why}"
+            self._health.report("isolation", [found(Code.DRILLS_IMPOSSIBLE, self._clock.now(), message)])
+            if first:
+                self._log.write(f"{message}; {error.hint}", reason=error.reason, warning=True)
+        else:
+            self._works = True
+            self._health.report("isolation", ())

@@ -1,6 +1,7 @@
 """The first program in the new network namespace: confines itself to a folder, and executes the server.
 
 `keeper` runs it by `unshare --user --map-root-user --net`, with the folder and the server's program.
+Without them, it only tries the calls.
 """
 
 from __future__ import annotations
@@ -47,4 +48,8 @@ def _start_loopback() -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], sys.argv[2])
+    if sys.argv[1:]:
+        main(sys.argv[1], sys.argv[2])
+    else:
+        _start_loopback()
+        os.chroot("/")

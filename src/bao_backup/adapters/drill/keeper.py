@@ -20,7 +20,7 @@ from bao_backup.adapters.drill import confined
 
 #: The server's socket and log, in its folder.
 SOCKET, LOG, LOCK = "api.sock", "server.log", "lock"
-_UNSHARE = ("unshare", "--user", "--map-root-user", "--net")
+UNSHARE = ("unshare", "--user", "--map-root-user", "--net")
 
 
 def main(folder: Path, program: str) -> None:
@@ -46,7 +46,7 @@ def _start(folder: Path, program: str) -> subprocess.Popen[bytes]:
     inside = (sys.executable, "-m", confined.__name__, str(folder), program)
     with (folder / LOG).open("ab") as log:
         return subprocess.Popen(  # noqa: S603 - no shell
-            [*_UNSHARE, *inside], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+            [*UNSHARE, *inside], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
         )
 
 

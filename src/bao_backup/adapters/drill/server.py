@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from bao_backup.adapters.drill import keeper
+from bao_backup.adapters.drill import confined, keeper
 from bao_backup.adapters.drill.confined import CONFIGURATION
 from bao_backup.adapters.drill.isolation import prove_isolation
 from bao_backup.adapters.drill.launcher import find_executable
@@ -30,10 +30,35 @@ from bao_backup.ports.drill import ServerTrouble
 _PREFIX = "bao-backup-drill-"
 #: A server listens within a second; a machine may be very busy.
 _START_SECONDS = 60.0
+_TRIAL_SECONDS = 20
 #: The environment variables that the keeper inherits. None of them holds a credential.
 _VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "LANG", "TMPDIR")
 #: The path of a socket has at most 107 bytes, and clients parse it as a part of a URL.
 _FIT_FOR_CLIENTS = re.compile(r"[-\w./]{1,107}", re.ASCII)
+
+
+def try_isolation() -> None:
+    """Make the calls that isolate a drill's server, without a server. Raises NotIsolatedError."""
+    doing = "isolate a drill's server"
+    _require_unshare(doing)
+    command = (*keeper.UNSHARE, sys.executable, "-I", confined.__file__)
+    try:
+        done = subprocess.run(  # noqa: S603 - no shell
+            command, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TRIAL_SECONDS, check=False
+        )
+    except subprocess.TimeoutExpired as error:
+        raise NotIsolatedError(doing, f"unshare did not end within {_TRIAL_SECONDS} s") from error
+    except OSError as error:
+        raise NotIsolatedError(doing, f"unshare cannot be started: {error.strerror}") from error
+    if done.returncode:
+        said = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise NotIsolatedError(doing, said or f"a system call was refused (exit code {done.returncode})")
+
+
+def _require_unshare(doing: str) -> None:
+    if shutil.which("unshare") is None:
+        hint = "install util-linux, which has the command unshare; drills run on Linux"
+        raise NotIsolatedError(doing, "there is no command unshare", hint=hint)
 
 
 class NamespacedServer:
@@ -44,9 +69,7 @@ class NamespacedServer:
 
         Raises NotIsolatedError if this system has no command to make namespaces.
         """
-        if shutil.which("unshare") is None:
-            hint = "install util-linux, which has the command unshare; drills run on Linux"
-            raise NotIsolatedError("start a server for the drill", "there is no command unshare", hint=hint)
+        _require_unshare("start a server for the drill")
         executable = find_executable(program.path)
         parent = parent or Path(tempfile.gettempdir())
         keeper.delete_abandoned(parent, _PREFIX)

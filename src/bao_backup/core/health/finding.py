@@ -55,6 +55,7 @@ class Code(StrEnum):
     VERIFY_FAILED = "VerifyFailed"
     DRILL_FAILED = "DrillFailed"
     DRILL_OVERDUE = "DrillOverdue"
+    DRILLS_IMPOSSIBLE = "DrillsImpossible"
     COPY_FAILED = "CopyFailed"
     COPY_OVERDUE = "CopyOverdue"
     PRUNE_FAILED = "PruneFailed"
@@ -101,6 +102,7 @@ CODES = {
     Code.VERIFY_FAILED: CodeFacts(_EITHER, "run bao-backup verify --verbose"),
     Code.DRILL_FAILED: CodeFacts(_EITHER, "run bao-backup drill --verbose"),
     Code.DRILL_OVERDUE: CodeFacts(_WARNING, "check spec.backup.restoreTest, and the cluster's events"),
+    Code.DRILLS_IMPOSSIBLE: CodeFacts(_WARNING, "allow user namespaces for the service, then restart it"),
     Code.COPY_FAILED: CodeFacts(_WARNING, "check spec.backup.copy.target"),
     Code.COPY_OVERDUE: CodeFacts(_WARNING, "check spec.backup.copy, and the cluster's events"),
     Code.PRUNE_FAILED: CodeFacts(_WARNING, "check the credentials of spec.backup.prune"),

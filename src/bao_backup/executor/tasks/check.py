@@ -45,6 +45,8 @@ class PreparedCheck(NamedTuple):
     bao: ServerAccess | None
     #: The second target. None: there is none, or its credentials are not here.
     copies: BackupLocation | None = None
+    #: Whether drills run on this machine. A check's Job knows of none: theirs have other rights.
+    drills: bool = False
 
     def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """The flow of the check. Nothing is sent yet.
@@ -60,6 +62,7 @@ class PreparedCheck(NamedTuple):
             open_store=lambda: store_of_location(probed, environment),
             context=context,
             open_copies=None if copies is None else lambda: store_of_location(copies, environment),
+            try_isolation=_try_isolation if self.drills else None,
         )
 
 
@@ -96,7 +99,7 @@ def prepare_check(
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
     )
-    return PreparedCheck(order, location, bao, run.copies if run else None)
+    return PreparedCheck(order, location, bao, run.copies if run else None, bool(run and run.drills))
 
 
 class Checked(NamedTuple):
@@ -127,6 +130,12 @@ def result_of(done: Checked, started: datetime, finished: datetime) -> Result:
     if done.error is not None:
         return failed(done.error, started=started, finished=finished)
     return result_of_report(done.report, started=started, finished=finished)
+
+
+def _try_isolation() -> None:
+    from bao_backup.adapters.drill.server import try_isolation
+
+    try_isolation()
 
 
 def _for_probes(location: BackupLocation) -> BackupLocation:

@@ -7,8 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bao_backup.core.check.report import CheckLine, CheckReport, judge_copies, judge_slots, with_expiries
+from bao_backup.core.check.report import (
+    CheckLine,
+    CheckReport,
+    judge_copies,
+    judge_slots,
+    passed,
+    warned,
+    with_expiries,
+)
 from bao_backup.core.check.storage import StoreExpectations
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.expiry import Expiry, earliest_first
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -48,6 +57,7 @@ class CheckFlow:
         open_store: opens the store. Raises BaoBackupError.
         open_copies: the same for the second target, which copies go to. None: there is none.
         context: the context of the run.
+        try_isolation: isolates as a drill does. Raises BaoBackupError. None: no drill runs here.
     """
 
     def __init__(
@@ -58,10 +68,12 @@ class CheckFlow:
         open_store: Callable[[], Store],
         context: RunContext,
         open_copies: Callable[[], Store] | None = None,
+        try_isolation: Callable[[], None] | None = None,
     ) -> None:
         self._order = order
         self._context = context
         self._open_copies = open_copies
+        self._try_isolation = try_isolation
         self._lines = CheckLines(context.cancellation)
         self._server = ServerCheck(
             self._lines,
@@ -86,6 +98,8 @@ class CheckFlow:
         self._store.run()
         if self._open_copies is not None:
             self._lines.add(self._try_copies(self._open_copies))
+        if self._try_isolation is not None:
+            self._lines.add(_judge_isolation(self._try_isolation))
         self._lines.add(self._next_slot())
         return self.report
 
@@ -98,3 +112,12 @@ class CheckFlow:
 
     def _next_slot(self) -> CheckLine:
         return judge_slots(self._order.schedule, self._context.clock.now(), suspended=self._order.suspended)
+
+
+def _judge_isolation(attempt: Callable[[], None]) -> CheckLine:
+    """A failure is a warning: backups do not need it."""
+    try:
+        attempt()
+    except BaoBackupError as error:
+        return warned("drills", f"no drill can start: {error.why}", error.hint)
+    return passed("drills", "a drill's server can be isolated from the network")
