@@ -71,7 +71,7 @@ spec:
         bucket: bao-backups-elsewhere
         credentialsSecretRef: {name: elsewhere}
     inventoryDropPercent: 50      # default 50: warn if a mount lost more of its entries, and drop no older backup
-    # How old the last backup, scrub and drill may become. Default: by their schedules (docs/reference/findings.md).
+    # How old the last backup, verification and drill may become. Default: by the schedules (docs/reference/findings.md).
     objectives: {maxAge: 26h, maxVerifyAge: 8d, maxDrillAge: 35d}
     notify: [team-a]              # default: the default receivers of the manager (docs/how-to/notifications.md)
     historyLimit: 3               # default 3: keep the logs of so many ended runs
@@ -115,6 +115,7 @@ spec:
       keepYearly: 5               # default 0: and years
       minKeep: 3                  # default 1: always keep this number of good backups
       countAdopted: false         # default false: true also counts backups that `verify` adopted
+      evidenceDays: 400           # default 400: how long `report` knows of a deleted backup
       preUpgrade:                 # default: keep all backups from before an upgrade; else the same fields as above
         maxCount: 10
     signing:                      # default: backups are not signed

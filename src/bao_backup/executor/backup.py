@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.attestation import PublicKey
-from bao_backup.core.catalog.backups import KeysProof, StoredBackup
+from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
@@ -27,7 +27,9 @@ from bao_backup.executor.frame import run_framed
 from bao_backup.executor.retention import apply_retention
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
+from bao_backup.flows.catalog.last_checks import last_drill, last_verification
 from bao_backup.flows.catalog.sharing import describe_sharing
+from bao_backup.flows.catalog.unmanaged import find_after_change
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import bao_of, expiries_of_location, expiry_of_signing_key, run_keys_of, store_of
@@ -146,7 +148,11 @@ def _finish(
     backups, fault = _list_backups(settings.prefix, store, taken)
     if sharing := describe_sharing(store, of_one_slot(backups)):
         warnings += (sharing,)
+    else:
+        warnings += _describe_unmanaged(receipt, store, backups, context.reporter, trusted)
     fault = watch.fault or fault
+    # Before retention, which may delete the backups that were checked.
+    verified, drilled = _find_last_checks(receipt, store, backups, trusted, clock.now())
     retention = None
     if settings.retention is not None:
         if fault:
@@ -171,7 +177,27 @@ def _finish(
         keys=_find_keys_proof(receipt, store, backups, context.reporter, trusted),
     )
     marked = next((backup.key for backup in backups if backup.shrunk), "")
-    return replace(result, shrunk=marked.rpartition("/")[2])
+    return replace(
+        result,
+        shrunk=marked.rpartition("/")[2],
+        last_verified=verified,
+        last_drilled=drilled,
+        location=store.location,
+        stored=len(backups) - (retention.dropped_count if retention else 0),
+    )
+
+
+def _find_last_checks(
+    receipt: Receipt,
+    store: Store,
+    backups: Sequence[StoredBackup],
+    trusted: Sequence[PublicKey],
+    now: datetime,
+) -> tuple[datetime | None, datetime | None]:
+    """When a backup was last verified, and drilled. So a manager learns of checks that it did not start."""
+    full = receipt.verification.level is VerifyLevel.FULL
+    verified = receipt.verification.time if full else last_verification(store, backups, trusted, now)
+    return verified, last_drill(store, backups, trusted, now)
 
 
 def _list_backups(prefix: str, store: Store, taken: CompletedBackup) -> tuple[tuple[StoredBackup, ...], str]:
@@ -181,6 +207,21 @@ def _list_backups(prefix: str, store: Store, taken: CompletedBackup) -> tuple[tu
     except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
         known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("list", error)
         return (), f"the backups were not listed: {known.why}"
+
+
+def _describe_unmanaged(
+    receipt: Receipt,
+    store: Store,
+    backups: Sequence[StoredBackup],
+    reporter: Reporter,
+    trusted: Sequence[PublicKey],
+) -> tuple[str, ...]:
+    """What a change of the document did to earlier backups. An unknown answer does not fail the backup."""
+    try:
+        return tuple(each.message for each in find_after_change(store, receipt, backups, trusted))
+    except BaoBackupError as error:
+        reporter.report(f"cannot check whether earlier backups still fit the document: {error.message}")
+        return ()
 
 
 def _find_keys_proof(

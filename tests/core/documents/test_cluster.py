@@ -171,6 +171,7 @@ PARTS: dict[str, dict[str, Any]] = {
         "keep_yearly": 0,
         "min_keep": 1,
         "count_adopted": False,
+        "evidence_days": 400,
         "pre_upgrade": None,
     },
     "spec.backup.jobTemplate": {

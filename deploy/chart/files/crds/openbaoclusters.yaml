@@ -824,6 +824,12 @@ spec:
                       countAdopted:
                         type: boolean
                         description: Also count backups that verify adopted; otherwise only age drops them.
+                      evidenceDays:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 36600
+                        description: 'Days to keep the evidence of a deleted backup, for report. Default: 400.'
                   retentionPolicy:
                     description: The same as retention.
                     type: object
@@ -939,6 +945,12 @@ spec:
                       countAdopted:
                         type: boolean
                         description: Also count backups that verify adopted; otherwise only age drops them.
+                      evidenceDays:
+                        type: integer
+                        format: int32
+                        minimum: 1
+                        maximum: 36600
+                        description: 'Days to keep the evidence of a deleted backup, for report. Default: 400.'
                   prune:
                     description: Apply the retention by runs of their own, with other credentials of the store.
                     type: object
@@ -1628,7 +1640,7 @@ spec:
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       maxVerifyAge:
                         type: string
-                        description: Of the last scrub that passed, e.g. 8d.
+                        description: Of the last full reading of a stored backup, e.g. 8d.
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2648,6 +2660,19 @@ spec:
                             type: string
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  lastVerifiedTime:
+                    type: string
+                    format: date-time
+                    pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  lastDrillTime:
+                    type: string
+                    format: date-time
+                    pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  lastBackupLocation:
+                    type: string
+                  storedBackups:
+                    type: integer
+                    format: int64
                   firstSeen:
                     type: string
                     format: date-time

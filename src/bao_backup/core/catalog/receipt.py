@@ -72,6 +72,8 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The key of the newest good backup before it, so that a report can tell an outage from a deletion.
     #: Empty: there was none. None: unknown, as in adopted and earlier receipts.
     previous: str | None = None
+    #: A digest of the run's `trustedKeys`, so that the next run notices a change. Empty without any.
+    trust: str = ""
     #: The end of the object's lock, if the target locks objects. The receipt has the same lock.
     locked_until: Moment | None = None
     tool: str

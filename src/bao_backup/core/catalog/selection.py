@@ -100,6 +100,10 @@ def parse_class(text: str) -> str:
     return "" if text == ORDINARY else checked_kind(text)
 
 
+#: How far the clock of a run may be ahead of the watchdog's.
+CLOCK_TOLERANCE = timedelta(minutes=2)
+
+
 class Selection(Value, frozen=True, kw_only=True):
     """A selection of a cluster's backups. The default selects all."""
 
@@ -190,3 +194,8 @@ def _fault_of(backup: StoredBackup) -> str:
     if backup.misdated:
         return "its date is in the future"
     return "it has no receipt (bao-backup verify can prove it)"
+
+
+def candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:
+    """The backups that may count as the newest one, newest first. The future never counts."""
+    return (each for each in good_backups(backups) if each.taken <= now + CLOCK_TOLERANCE)

@@ -16,7 +16,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.schema.checks import TextRule, check_age, check_object_name, check_schedule
 from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
@@ -90,6 +90,9 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
     count_adopted: Annotated[
         bool, Meta(description="Also count backups that verify adopted; otherwise only age drops them.")
     ] = False
+    evidence_days: Annotated[
+        int, Meta(ge=1, le=36_600, description="Days to keep the evidence of a deleted backup, for report.")
+    ] = EVIDENCE_DAYS
 
     def policy(self, time_zone: str = "UTC") -> RetentionPolicy:
         """The policy for `plan_retention`. Days and weeks are those of `time_zone`."""
@@ -97,14 +100,16 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
             ClassPolicy(**self.pre_upgrade.policy_fields(), time_zone=time_zone) if self.pre_upgrade else None
         )
         fields = self.policy_fields() | {"time_zone": time_zone, "count_adopted": self.count_adopted}
-        return RetentionPolicy(pre_upgrade=named, **fields)
+        return RetentionPolicy(pre_upgrade=named, evidence_days=self.evidence_days, **fields)
 
 
 class Objectives(DocumentPart, frozen=True, kw_only=True):
     """How old the last success may become before it is a finding. An empty field follows the schedule."""
 
     max_age: Annotated[str, checked(check_age, "Of the last good backup, e.g. 26h.")] = ""
-    max_verify_age: Annotated[str, checked(check_age, "Of the last scrub that passed, e.g. 8d.")] = ""
+    max_verify_age: Annotated[
+        str, checked(check_age, "Of the last full reading of a stored backup, e.g. 8d.")
+    ] = ""
     max_drill_age: Annotated[str, checked(check_age, "Of the last drill that passed, e.g. 35d.")] = ""
 
 

@@ -199,6 +199,12 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     restore_test: UpkeepStatus | None = None
     prune: UpkeepStatus | None = None
     copy: UpkeepStatus | None = None
+    #: When every byte of a stored backup was last read and was right, and when a drill last passed.
+    last_verified_time: Moment | None = None
+    last_drill_time: Moment | None = None
+    #: The store of the last backup, and how many backups the cluster's folder had then.
+    last_backup_location: str = ""
+    stored_backups: int = 0
     #: When a manager first saw `spec.backup`. Work that never succeeded is expected from then on.
     first_seen: Moment | None = None
     #: When the credentials end that the last good run used.

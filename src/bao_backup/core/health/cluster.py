@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from bao_backup.core.documents.backup import Objectives
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.health.backups import backup_findings, expiry_findings, overdue, quiet_until
-from bao_backup.core.health.deadlines import Deadline, backup_deadline, schedule_of
+from bao_backup.core.health.deadlines import Deadline, schedule_of
 from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.health.objectives import Subject, judge_objectives
 from bao_backup.core.health.upkeep import upkeep_findings
 from bao_backup.core.reconcile.backup.preflight import describe_problems
 
@@ -51,9 +51,9 @@ def assess(
     timed: list[Finding] = []
     moments: list[datetime] = []
     deadline, schedule = None, schedule_of(document, status)
+    objectives = judge_objectives(backup, schedule, status, begun)
     if schedule is not None:
-        objectives = (backup.objectives if backup else None) or Objectives()
-        deadline = backup_deadline(schedule, objectives.max_age, status, begun)
+        deadline = objectives[Subject.BACKUP].deadline
         quiet = {each: quiet_until(each, schedule, now) for each in status.expiries}
         near = (each for each, until in quiet.items() if until is None)
         timed += (overdue(status, deadline), *expiry_findings(near, schedule))
@@ -61,7 +61,7 @@ def assess(
     if document is None or backup is not None:
         present += backup_findings(backup, status, begun)
     if backup is not None:
-        failed, late = upkeep_findings(backup, status, begun)
+        failed, late = upkeep_findings(backup, status, objectives, begun)
         present += failed
         timed += late
     # Of two findings about one subject, the later one replaces the earlier one.

@@ -1,4 +1,4 @@
-"""When the next success is overdue: by `spec.backup.objectives`, or else by the schedule."""
+"""When the next success is overdue by the schedule. `objectives.py` replaces these rules."""
 
 from __future__ import annotations
 
@@ -42,11 +42,9 @@ def schedule_of(document: OpenBaoCluster | None, status: BackupStatus) -> Schedu
     return None
 
 
-def backup_deadline(schedule: Schedule, objective: str, status: BackupStatus, begun: datetime) -> Deadline:
+def backup_deadline(schedule: Schedule, status: BackupStatus, begun: datetime) -> Deadline:
     """When a backup is overdue. `begun` is when backups were first expected."""
     start = status.last_backup_time or begun
-    if objective:
-        return Deadline(start, start + parse_duration(objective))
     slot = schedule.next_after(start)
     period = schedule.next_after(slot) - slot
     seen = status.schedule

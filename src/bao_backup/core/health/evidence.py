@@ -7,12 +7,11 @@ from enum import Enum, auto
 
 from msgspec.structs import replace
 
-from bao_backup.core.documents.backup import BackupSpec, Objectives
-from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
-from bao_backup.core.health.deadlines import backup_deadline
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.fleet import ClusterHealth
+from bao_backup.core.health.objectives import Subject, judge_objectives
 from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
 
 
@@ -29,6 +28,11 @@ _OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
 #: Each good backup reports on these anew.
 _OF_RESULTS = _OF_RETENTION | {Code.INVENTORY_DROPPED, Code.KEYS_NOT_PROVEN}
 _OF_UPKEEP = {f"{kind.event}{end}": kind for kind in UPKEEP for end in ("Failed", "Overdue")}
+_SUBJECTS: dict[str, Subject] = {
+    Code.BACKUP_OVERDUE: Subject.BACKUP,
+    Code.SCRUB_OVERDUE: Subject.VERIFICATION,
+    Code.DRILL_OVERDUE: Subject.DRILL,
+}
 
 
 def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime) -> Absence:
@@ -39,25 +43,26 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
     backup = document.spec.backup
     if code in {Code.INVALID_DOCUMENT, Code.NOT_CONFIGURED}:
         return Absence.REPAIRED
-    if backup is None or not _is_watched(code, backup):
+    if backup is None:
         return Absence.UNWATCHED
-    if kind := _OF_UPKEEP.get(code):
+    # Without the grace of a schedule that was just resumed.
+    objectives = judge_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
+    subject = _SUBJECTS.get(code)
+    objective = objectives.get(subject) if subject else None
+    if objective is None and not _is_watched(code, backup):
+        return Absence.UNWATCHED
+    if objective is not None and objective.last is not None and not objective.is_missed(now):
+        repaired = True
+    elif kind := _OF_UPKEEP.get(code):
         repaired = _upkeep_is_repaired(kind, code, since, cluster.status)
     else:
-        repaired = _is_repaired(code, since, cluster.status) or (
-            code == Code.BACKUP_OVERDUE and _is_recent(document, backup, cluster.status, now)
-        )
+        repaired = _is_repaired(code, since, cluster.status)
     return Absence.REPAIRED if repaired else Absence.UNKNOWN
 
 
 def _is_watched(code: str, backup: BackupSpec) -> bool:
     if kind := _OF_UPKEEP.get(code):
-        objectives = backup.objectives or Objectives()
-        ages: dict[str, str] = {
-            Code.SCRUB_OVERDUE: objectives.max_verify_age,
-            Code.DRILL_OVERDUE: objectives.max_drill_age,
-        }
-        return kind.spec(backup) is not None or bool(ages.get(code))
+        return kind.spec(backup) is not None
     if code in _OF_RETENTION:
         return backup.run_policy is not None
     return code != Code.CHECK_FAILED or backup.check_on_create
@@ -77,13 +82,6 @@ def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
             return last is not None or _holds(status, "ConfigurationProven")
         case _:
             return last is not None or code not in _OF_RESULTS
-
-
-def _is_recent(document: OpenBaoCluster, backup: BackupSpec, status: BackupStatus, now: datetime) -> bool:
-    """Whether the last backup meets the document, without the grace of a schedule that was just resumed."""
-    last, objective = status.last_backup_time, (backup.objectives or Objectives()).max_age
-    plain = replace(status, schedule=None)
-    return last is not None and now < backup_deadline(document.schedule, objective, plain, last).end
 
 
 def _upkeep_is_repaired(kind: Upkeep, code: str, since: datetime, status: BackupStatus) -> bool:

@@ -1,116 +1,80 @@
-"""The verdict of a report: the document's objectives against what the store proves."""
+"""Judges `spec.backup.objectives` by what was really done, for the managers, `health`, `report` and the page.
+
+No other module reads an objective to judge it: `tests/project/test_objectives.py` holds that.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
+from enum import StrEnum
 from typing import NamedTuple
 
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.report import Report
-from bao_backup.core.documents.backup import Objectives
-from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.status import BackupStatus
-from bao_backup.core.health.deadlines import backup_deadline
-from bao_backup.core.health.finding import Severity
+from bao_backup.core.catalog.names import Task
+from bao_backup.core.documents.backup import BackupSpec, Objectives
+from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.health.deadlines import Deadline, backup_deadline
+from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import count_in_words, duration_in_words
 
-#: The states beside the severities.
-HEALTHY, UNKNOWN = "healthy", "unknown"
+
+class Subject(StrEnum):
+    """What an objective limits the age of."""
+
+    BACKUP = "good backup"
+    #: A reading of every byte of a stored backup: by a scrub, by `verify`, or by `verify: Full`.
+    VERIFICATION = "verification"
+    DRILL = "drill"
+
+
+#: The scheduled work that serves an objective.
+SUBJECT_OF_TASK = {Task.SCRUB: Subject.VERIFICATION, Task.DRILL: Subject.DRILL}
 
 
 class Objective(NamedTuple):
-    """How old the last success may be, and how old it is."""
+    """When something last succeeded, and when it must succeed again."""
 
-    subject: str
-    #: None: there is no objective.
-    limit: timedelta | None
-    #: None: the report has no success.
-    age: timedelta | None
-    #: HEALTHY if it is met, a severity if it is missed, otherwise UNKNOWN.
-    state: str
+    #: None: never.
+    last: datetime | None
+    deadline: Deadline
+    #: The document names no age, so its schedule sets one.
     by_schedule: bool = False
 
-
-class Verdict(NamedTuple):
-    """What a report comes to."""
-
-    state: str
-    words: str
-    #: Sentences about what else a reader must know.
-    remarks: tuple[str, ...]
-    #: Of the backup, the verification and the drill.
-    objectives: tuple[Objective, ...]
+    def is_missed(self, now: datetime) -> bool:
+        """Whether the deadline has passed. Before the first success, it counts from when one was expected."""
+        return now >= self.deadline.end
 
 
-def verdict_of(report: Report, document: OpenBaoCluster | None) -> Verdict:
-    """Judge a report. Without a document there are no objectives, and the verdict is never healthy."""
-    wanted = (document.spec.backup.objectives if document and document.spec.backup else None) or Objectives()
-    objectives = (
-        _of_backups(report, document, wanted.max_age),
-        _of_checks(report, "verification", AttestationKind.VERIFIED, wanted.max_verify_age),
-        _of_checks(report, "drill", AttestationKind.DRILLED, wanted.max_drill_age),
-    )
-    states = [each.state for each in objectives if each.limit]
-    faults = tuple(_faults(report))
-    if report.recovery_point is None:
-        state, words = Severity.CRITICAL.value, "There is no good backup"
-    elif missed := [each for each in states if each not in {HEALTHY, UNKNOWN}]:
-        state, words = missed[0], f"{len(missed)} of {count_in_words(len(states), 'objective')} missed"
-    elif not states:
-        state, words = UNKNOWN, "There is a good backup, and no objective to measure it by"
-    elif UNKNOWN in states:
-        state, words = UNKNOWN, "The report's time is too short to judge every objective"
-    else:
-        state, words = HEALTHY, "All objectives are met now"
-    if faults and state in {HEALTHY, UNKNOWN}:
-        state, words = Severity.WARNING.value, f"{words}, but there are faults"
-    unsigned = () if report.trusted_keys else ("No signature was checked.",)
-    return Verdict(state, words, (*faults, *_gap(report, objectives[0]), *unsigned), objectives)
+def judge_objectives(
+    wanted: BackupSpec | timedelta | None, schedule: Schedule | None, done: BackupStatus, begun: datetime
+) -> dict[Subject, Objective]:
+    """Judge each objective that is set.
+
+    Args:
+        wanted: the document's `spec.backup`, or only the age that the last backup may have.
+        schedule: that of the backups. It sets their age where nothing else does.
+        done: what was done, as a manager remembers it or a store proves it.
+        begun: since when work that never succeeded is expected.
+    """
+    ages = (wanted.objectives if isinstance(wanted, BackupSpec) else None) or Objectives()
+    max_age = wanted if isinstance(wanted, timedelta) else _limit(ages.max_age)
+    scrub, drill = done.scrub or UpkeepStatus(), done.restore_test or UpkeepStatus()
+    # The status of an earlier release has only the end of the last scrub. It counts until the next one.
+    verified = done.last_verified_time or scrub.last_success_time
+    drilled = max(filter(None, (done.last_drill_time, drill.last_success_time)), default=None)
+    judged = {}
+    for subject, limit, last, scheduled in (
+        (Subject.BACKUP, max_age, done.last_backup_time, None),
+        (Subject.VERIFICATION, _limit(ages.max_verify_age), verified, scrub.schedule),
+        (Subject.DRILL, _limit(ages.max_drill_age), drilled, drill.schedule),
+    ):
+        start = last or (scheduled.since if scheduled else begun)
+        if limit is not None:
+            judged[subject] = Objective(last, Deadline(start, start + limit))
+    if max_age is None and schedule is not None:
+        deadline = backup_deadline(schedule, done, begun)
+        judged[Subject.BACKUP] = Objective(done.last_backup_time, deadline, by_schedule=True)
+    return judged
 
 
-def _of_backups(report: Report, document: OpenBaoCluster | None, objective: str) -> Objective:
-    point = report.recovery_point
-    age = timedelta(seconds=point.since_last_seconds) if point else None
-    if document is None or document.spec.backup is None:
-        return Objective("good backup", None, age, UNKNOWN)
-    last = report.until - (age or timedelta())
-    limit = backup_deadline(document.schedule, objective, BackupStatus(), last).max_age
-    state = HEALTHY if age is not None and age < limit else Severity.CRITICAL.value
-    return Objective("good backup", limit, age, state, by_schedule=not objective)
-
-
-def _of_checks(report: Report, subject: str, kind: AttestationKind, objective: str) -> Objective:
-    checks = (each for _, each in report.checks)
-    age = min(
-        (report.until - each.time for each in checks if each.kind is kind and each.passed), default=None
-    )
-    limit = parse_duration(objective) if objective else None
-    # A check before the report's beginning may still meet the objective.
-    if limit is None or (age is None and report.until - report.since < limit):
-        return Objective(subject, limit, age, UNKNOWN)
-    return Objective(
-        subject, limit, age, HEALTHY if age is not None and age < limit else Severity.WARNING.value
-    )
-
-
-def _gap(report: Report, objective: Objective) -> Iterator[str]:
-    """An earlier gap is no fault any more."""
-    point = report.recovery_point
-    if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
-        gap = duration_in_words(point.end - point.start)
-        known = "No good backup was taken" if point.measured else "No good backup is known"
-        yield f"{known} for {gap}, which is more than the objective."
-    if point and point.unknown:
-        yield "A part of the time is not known: there is no record of it."
-
-
-def _faults(report: Report) -> Iterator[str]:
-    if bad := sum(not each.good for each in report.backups):
-        yield f"{count_in_words(bad, 'backup')} {'is' if bad == 1 else 'are'} not good."
-    # The failures of a deleted backup are in the tables. Nobody can mend them.
-    if failed := sum(not each.passed for backup in report.backups for each in backup.findings):
-        yield f"{count_in_words(failed, 'check')} failed."
-    if rejected := len(report.rejected):
-        yield f"{count_in_words(rejected, 'statement')} {'does' if rejected == 1 else 'do'} not count."
+def _limit(age: str) -> timedelta | None:
+    return parse_duration(age) if age else None

@@ -2,23 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.selection import describe_newer, good_backups
+from bao_backup.core.catalog.selection import CLOCK_TOLERANCE, describe_newer
+from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.health.objectives import Subject, judge_objectives
 from bao_backup.core.health.remedies import remedy_of_damage
 from bao_backup.core.text import duration_in_words, time_in_words
 
-#: How far the clock of a run may be ahead of the watchdog's.
-CLOCK_TOLERANCE = timedelta(minutes=2)
 _LOOK = "look at the manager and its last runs; bao-backup list shows the backups and their states"
-
-
-def candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:
-    """The backups that may count as the newest one, newest first. The future never counts."""
-    return (each for each in good_backups(backups) if each.taken <= now + CLOCK_TOLERANCE)
 
 
 def target_findings(
@@ -39,7 +34,8 @@ def target_findings(
     """
     findings = []
     newer = [each for each in backups if newest is None or each.taken > newest.taken]
-    if newest is None or now - newest.taken > max_age:
+    done = BackupStatus(last_backup_time=newest.taken if newest else None)
+    if newest is None or judge_objectives(max_age, None, done, now)[Subject.BACKUP].is_missed(now):
         findings.append(_overdue(newer, newest, refused, max_age, now))
     elif faults := (
         *refused,

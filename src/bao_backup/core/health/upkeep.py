@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple
 
-from bao_backup.core.catalog.names import Task
-from bao_backup.core.documents.backup import BackupSpec, Objectives
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
-from bao_backup.core.health.deadlines import Deadline, upkeep_deadline
+from bao_backup.core.health.deadlines import upkeep_deadline
 from bao_backup.core.health.finding import Code, Finding, failure, found
+from bao_backup.core.health.objectives import SUBJECT_OF_TASK, Objective, Subject
 from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
-from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import time_in_words
 
 
@@ -23,11 +23,11 @@ class UpkeepFindings(NamedTuple):
     overdue: list[Finding]
 
 
-def upkeep_findings(backup: BackupSpec, status: BackupStatus, begun: datetime) -> UpkeepFindings:
+def upkeep_findings(
+    backup: BackupSpec, status: BackupStatus, objectives: Mapping[Subject, Objective], begun: datetime
+) -> UpkeepFindings:
     """The findings of each kind that has a schedule or an objective."""
     findings = UpkeepFindings([], [])
-    objectives = backup.objectives or Objectives()
-    ages = {Task.SCRUB: objectives.max_verify_age, Task.DRILL: objectives.max_drill_age}
     for kind in UPKEEP:
         spec, known = kind.spec(backup), getattr(status, kind.field) or UpkeepStatus()
         condition = status.condition(kind.condition)
@@ -35,22 +35,21 @@ def upkeep_findings(backup: BackupSpec, status: BackupStatus, begun: datetime) -
             code = Code(f"{kind.event}Failed")
             since = condition.last_transition_time
             findings.failed.append(failure(code, since, kind.task, condition.reason, condition.message))
-        if age := ages.get(kind.task):
-            start = known.last_success_time or (known.schedule.since if known.schedule else begun)
-            deadline = Deadline(start, start + parse_duration(age))
+        if (subject := SUBJECT_OF_TASK.get(kind.task)) and subject in objectives:
+            findings.overdue.append(_overdue(kind, subject, objectives[subject], scheduled=spec is not None))
         elif spec is not None:
-            deadline = upkeep_deadline(spec, backup.time_zone, known, begun)
-        else:
-            continue
-        findings.overdue.append(_overdue(kind, known, deadline, scheduled=spec is not None))
+            expected = Objective(
+                known.last_success_time, upkeep_deadline(spec, backup.time_zone, known, begun)
+            )
+            findings.overdue.append(_overdue(kind, kind.task, expected, scheduled=True))
     return findings
 
 
-def _overdue(kind: Upkeep, status: UpkeepStatus, deadline: Deadline, *, scheduled: bool) -> Finding:
-    start, end = time_in_words(deadline.start), time_in_words(deadline.end)
-    message = f"no {kind.task} has succeeded yet; the first one was expected by {end}"
-    if status.last_success_time:
-        message = f"the last {kind.task} succeeded at {start}; the next one was expected by {end}"
+def _overdue(kind: Upkeep, what: str, objective: Objective, *, scheduled: bool) -> Finding:
+    start, end = map(time_in_words, objective.deadline)
+    message = f"no {what} has succeeded yet; the first one was expected by {end}"
+    if objective.last:
+        message = f"the last {what} succeeded at {start}; the next one was expected by {end}"
     if not scheduled:
         message += f"; the document has an objective for it, but schedules no {kind.task}"
-    return found(Code(f"{kind.event}Overdue"), deadline.end, message)
+    return found(Code(f"{kind.event}Overdue"), objective.deadline.end, message)

@@ -10,6 +10,7 @@ from bao_backup.core.resolve.run import (
     run_settings,
     with_copies,
     with_drills,
+    with_reading_goal,
 )
 from bao_backup.core.run.settings import RunSettings
 
@@ -29,4 +30,5 @@ def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSetting
         name = f"{document.metadata.namespace}/{document.metadata.name}"
         raise DocumentError(f"read the document {name}", problems)
     files = files_on_this_machine(document, secrets)
-    return with_copies(with_drills(run_settings(document, files), document, files), document, files)
+    settings = with_reading_goal(run_settings(document, files), document)
+    return with_copies(with_drills(settings, document, files), document, files)

@@ -9,6 +9,7 @@ import re
 
 from msgspec.structs import asdict, replace
 
+from bao_backup.core.catalog.scrub import ReadingGoal
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import CaSecret, ConnectionSpec
@@ -23,6 +24,7 @@ from bao_backup.core.run.settings import (
     DrillSettings,
     RunSettings,
 )
+from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
 from bao_backup.core.server.connection import CERTIFICATE_KEY, PRIVATE_KEY
 from bao_backup.core.storage.settings import CredentialFiles
@@ -124,6 +126,19 @@ def with_drills(
     server = DrillServer(binary=binary or drills.server.binary)
     own = DrillSettings(**asdict(replace(drills, server=server)))
     return replace(settings, drills=own, unseal_folder=files.unseal if drills.unseal else "")
+
+
+def with_reading_goal(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:
+    """The settings with `objectives.maxVerifyAge`, if the document has it."""
+    backup = document.spec.backup
+    if backup is None or backup.objectives is None or not backup.objectives.max_verify_age:
+        return settings
+    goal = ReadingGoal(
+        max_age=parse_duration(backup.objectives.max_verify_age),
+        schedule=backup.scrub.schedule if backup.scrub else "",
+        time_zone=backup.time_zone,
+    )
+    return replace(settings, reading_goal=goal)
 
 
 def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFiles) -> RunSettings:

@@ -69,6 +69,12 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     warnings: tuple[str, ...] = ()
     #: When the credentials of a backup or a check end, the earliest first.
     expiries: tuple[Expiry, ...] = ()
+    #: For a backup and a scrub: the last checks that a stored backup passed, as far as the run knows.
+    last_verified: Moment | None = None
+    last_drilled: Moment | None = None
+    #: For a backup: its store, and how many backups the cluster's folder has after retention. 0: unknown.
+    location: str = ""
+    stored: int = 0
     #: For a restore: the key of the safety backup.
     safety_key: str = ""
     #: For a restore: the standbys that answer with old policies and mounts until they are restarted.

@@ -190,6 +190,7 @@ def _shortened(result: Result, room: _Room) -> Result:
         message=_cut(result.message, room.message),
         key=_whole_key(result.key),
         safety_key=_whole_key(result.safety_key),
+        location=result.location if _size(result.location) <= room.line else "",
         shrunk=_cut(result.shrunk, room.line),
         sha256=_cut(result.sha256, _LONGEST_NAME),
         server_version=_cut(result.server_version, _LONGEST_NAME),

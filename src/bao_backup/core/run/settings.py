@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from datetime import datetime
 
+import msgspec
+
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.catalog.names import check_digits, cluster_prefix
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.catalog.scrub import ReadingGoal
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
@@ -57,6 +60,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     #: For drills: what the document says of them, and the folder of the Secret with the seal's keys.
     drills: DrillSettings | None = None
     unseal_folder: str = ""
+    #: For scrubs: how recent the last reading must be.
+    reading_goal: ReadingGoal | None = None
     #: For copies: the second place.
     copies: BackupLocation | None = None
     #: A backup is marked if a mount lost more than this share of its entries. 100: never.
@@ -69,6 +74,11 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def warnings(self) -> tuple[str, ...]:
         """Warnings to report with every run: about its connections to the server and to the store."""
         return self.bao.connection.warnings + self.target.warnings
+
+    @property
+    def trust(self) -> str:
+        """A digest of the trusted keys and their validity. Empty without any."""
+        return check_digits(msgspec.json.encode(self.trusted_keys).decode()) if self.trusted_keys else ""
 
     @property
     def prefix(self) -> str:

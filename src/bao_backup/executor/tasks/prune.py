@@ -50,6 +50,7 @@ class Pruned:
     outcome: RetentionOutcome
     #: Why some backups were not deleted.
     error: BaoBackupError | None
+    warnings: tuple[str, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -78,6 +79,7 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
         required = depends_on_time(planned, order.policy)
         check_store_clock(store, prefix, context.clock, secrets.randbits(32), required=required)
     errors: list[BaoBackupError] = []
+    warnings: list[str] = []
     outcome = carry_out(
         store,
         planned,
@@ -86,9 +88,13 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
         on_locked=lambda error: context.reporter.report(error.message),
         unread=justified.unread,
         receipts=justified.receipts,
+        evidence_days=order.policy.evidence_days,
+        warn=warnings.append,
     )
+    for warning in warnings:
+        context.reporter.report(f"warning: {warning}")
     if not errors:
-        return Pruned(planned, outcome, None)
+        return Pruned(planned, outcome, None, tuple(warnings))
     first = errors[0]
     error = type(first)(
         f"prune {store.location}/{prefix}",
@@ -112,4 +118,5 @@ def result_of(done: Pruned, started: datetime, finished: datetime) -> Result:
         started=started,
         finished=finished,
         retention=done.outcome,
+        warnings=done.warnings,
     )

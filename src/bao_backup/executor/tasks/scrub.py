@@ -5,11 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from bao_backup.core.catalog.scrub import ScrubPlan, ScrubPolicy, plan_scrub
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.scrub import NOTHING_READ, ReadingGoal, ScrubPlan, ScrubPolicy, plan_scrub
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.executor.tasks.verdicts import result_of_verdicts
+from bao_backup.flows.catalog.last_checks import last_verification
 from bao_backup.flows.catalog.scrub import ScrubOutcome, scrub, trusted_readings
 from bao_backup.flows.catalog.verify import VerifyFlow, VerifyVerdict
 from bao_backup.flows.run_context import RunContext
@@ -28,7 +32,17 @@ def plan(order: ScrubOrder, context: RunContext) -> ScrubPlan:
     selected, now = order.selected, context.clock.now()
     backups = selected.backups()
     known = trusted_readings(selected.store, backups, selected.trusted, now)
-    return plan_scrub(backups, order.policy, now, known)
+    last = last_verification(selected.store, backups, selected.trusted, now)
+    goal = selected.settings.reading_goal if selected.settings else None
+    needed = goal is not None and goal.needs_reading(last, now, _scrub_after_next(goal, now))
+    return replace(plan_scrub(backups, order.policy, now, known, at_least_one=needed), last_verified=last)
+
+
+def _scrub_after_next(goal: ReadingGoal, now: datetime) -> datetime | None:
+    if not goal.schedule:
+        return None
+    schedule = Schedule.parse(goal.schedule, goal.time_zone)
+    return schedule.next_after(schedule.next_after(now))
 
 
 def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> ScrubOutcome:
@@ -42,7 +56,9 @@ def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> Scrub
         selected.signing_key,
         selected.target.target,
     )
-    return scrub(flow, planned)
+    outcome = scrub(flow, planned)
+    whole = any(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)
+    return replace(outcome, last_verified=context.clock.now()) if whole else outcome
 
 
 def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
@@ -51,14 +67,15 @@ def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> R
     if outcome.overdue:
         late = count_in_words(outcome.overdue, "backup")
         warnings.append(f"{late} not read in time: raise maxBytesPerRun, or scrub more often")
-    return result_of_verdicts(
+    result = result_of_verdicts(
         (*outcome.backups, *outcome.damaged),
-        reason="BackupsVerified",
+        reason=NOTHING_READ if outcome.nothing_to_read else "BackupsVerified",
         message=summary_of(outcome),
         started=started,
         finished=finished,
         warnings=warnings,
     )
+    return replace(result, last_verified=outcome.last_verified)
 
 
 def summary_of(outcome: ScrubOutcome) -> str:

@@ -203,6 +203,7 @@ class BackupObject:
                 inventory=contents.inventory,
                 verification=Verification(level=self._settings.verify, time=finished),
                 compared=False,
+                trust=self._settings.trust,
                 locked_until=stored.locked_until,
                 tool=f"bao-backup {__version__}",
             )

@@ -14,11 +14,10 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
 from bao_backup.core.catalog.others import is_backup_key, possible_keys
-from bao_backup.core.catalog.selection import describe_newer, find_backups, good_backups
+from bao_backup.core.catalog.selection import candidates, describe_newer, find_backups, good_backups
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageDeniedError
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
-from bao_backup.core.health.target import candidates
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.catalog.fuller_backup import describe_fuller

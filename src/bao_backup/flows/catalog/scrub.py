@@ -41,6 +41,10 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
     overdue: int
     #: The keys of due backups that were not read: they, or their receipts, are in an archive tier.
     archived: tuple[str, ...] = ()
+    #: When a backup was last read and was right, in this scrub or before it. None: not as far as it knows.
+    last_verified: datetime | None = None
+    #: Whether an objective required a reading, and no backup could be read.
+    nothing_to_read: bool = False
 
 
 def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
@@ -71,6 +75,8 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
         postponed=len(left),
         overdue=max(plan.overdue - beyond_plan, 0),
         archived=tuple(backup.key for backup in archived),
+        last_verified=plan.last_verified,
+        nothing_to_read=plan.at_least_one and not read,
     )
 
 

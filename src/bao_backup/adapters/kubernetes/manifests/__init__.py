@@ -22,6 +22,7 @@ from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.resolve.job import check_settings, copy_settings, drill_settings, job_settings
 from bao_backup.core.resolve.restore_job import restore_settings_from_documents
+from bao_backup.core.resolve.run import with_reading_goal
 from bao_backup.core.run.tasks import document_for
 
 __all__ = ["Manifest", "RunObjects", "restore_objects", "run_objects", "task_objects"]
@@ -63,6 +64,8 @@ def task_objects(document: OpenBaoCluster, name: str, options: JobOptions, earli
     settings = check_settings(document, audience=options.audience, earlier=earlier)
     if task is Task.DRILL:
         settings = drill_settings(document, settings)
+    if task is Task.SCRUB:
+        settings = with_reading_goal(settings, document)
     if task is Task.COPY:
         settings = copy_settings(document, settings)
     return shared._replace(job=job(work_of_task(document, name, settings), options))

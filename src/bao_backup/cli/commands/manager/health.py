@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from enum import IntEnum
@@ -12,6 +12,7 @@ from typing import Any
 
 import click
 from click.core import ParameterSource
+from msgspec.structs import replace
 
 from bao_backup.blocking import within
 from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
@@ -20,14 +21,19 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.manager import ManagerSelection, manager_options, state_option
 from bao_backup.cli.selection.target import select_every_cluster
 from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.unmanaged import retirement_hint
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.finding import Finding, Severity, worst_of
+from bao_backup.core.health.finding import Code, Finding, Severity, worst_of
 from bao_backup.core.health.target import target_findings
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import age_in_words, count_in_words
 from bao_backup.core.values import Value
+from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.flows.catalog.find import find_newest
+from bao_backup.flows.catalog.unmanaged import cluster_id_of
+from bao_backup.ports import Store
 from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
 
 EPILOG = """\b
@@ -95,6 +101,12 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
     help="Ask no manager, only the target: a good backup must be at most this old, e.g. 26h.",
 )
 @click.option(
+    "--retired",
+    multiple=True,
+    metavar="[NAMESPACE/]NAME",
+    help="With --max-age: expect no backups of this renamed or shut down cluster. Repeatable.",
+)
+@click.option(
     "--timeout",
     type=Seconds(min=0, min_open=True),
     default=25,
@@ -111,6 +123,7 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
 def health_command(
     *,
     max_age: str | None,
+    retired: tuple[str, ...],
     timeout: float,
     state: Path,
     manager: ManagerSelection | None,
@@ -125,7 +138,7 @@ def health_command(
     """
     now = datetime.now(UTC)
     try:
-        ask = partial(_ask, max_age, state, manager, namespaces, source, now)
+        ask = partial(_ask, max_age, retired, state, manager, namespaces, source, now)
         of_manager, clusters = within(timeout, ask)
     except TimeoutError as error:
         whom = "the manager" if max_age is None else "the target"
@@ -135,7 +148,7 @@ def health_command(
     named += [(f"{each.namespace}/{each.name} ", finding) for each in clusters for finding in each.findings]
     verdict = _VERDICTS[worst_of(finding for _, finding in named)]
     if not clusters and verdict is not Verdict.CRITICAL:
-        hint = "check --cluster and --namespace, and that the documents exist"
+        hint = "check --cluster, --namespace and --retired, and that the documents exist"
         raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
     words = _describe_findings(named) if named else _describe_healthy(clusters, now)
     return _answer(output, verdict, words, of_manager, clusters)
@@ -143,6 +156,7 @@ def health_command(
 
 def _ask(
     max_age: str | None,
+    retired: Sequence[str],
     state: Path,
     manager: ManagerSelection | None,
     namespaces: tuple[str, ...],
@@ -153,9 +167,12 @@ def _ask(
     of_manager = tuple[Finding, ...]()
     if max_age is not None:
         _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), "--max-age asks no manager")
-        clusters = _ask_target(source, namespaces, _parse_age(max_age), now)
+        clusters = _ask_target(source, namespaces, retired, _parse_age(max_age), now)
     else:
-        _refuse(("target", "config", "credentials", "trusted_keys"), "a target needs --max-age, such as 26h")
+        _refuse(
+            ("target", "config", "credentials", "trusted_keys", "retired"),
+            "a target needs --max-age, such as 26h",
+        )
         fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
         of_manager = fleet.findings
         clusters = [
@@ -187,23 +204,49 @@ def _parse_age(text: str) -> timedelta:
 
 
 def _ask_target(
-    source: ClusterSelection, namespaces: Sequence[str], max_age: timedelta, now: datetime
+    source: ClusterSelection,
+    namespaces: Sequence[str],
+    retired: Sequence[str],
+    max_age: timedelta,
+    now: datetime,
 ) -> list[_Cluster]:
-    clusters = []
+    """Only the caller retires a name: whoever writes to the bucket must not silence its watchdog."""
+    ignored = {name if "/" in name else f"default/{name}" for name in retired}
+    clusters, listed = {}, {}
     for selected in select_every_cluster(source):
-        if namespaces and selected.namespace not in namespaces:
+        name = f"{selected.namespace}/{selected.name}"
+        if (namespaces and selected.namespace not in namespaces) or name in ignored:
             continue
         backups = selected.backups()
         newest, refused = find_newest(selected.store, backups, selected.trusted, now)
-        clusters.append(
-            _Cluster(
-                namespace=selected.namespace,
-                name=selected.name,
-                last_backup_time=newest.taken if newest else None,
-                findings=target_findings(backups, newest, refused, max_age, now),
-            )
+        listed[name] = selected.store, backups
+        clusters[name] = _Cluster(
+            namespace=selected.namespace,
+            name=selected.name,
+            last_backup_time=newest.taken if newest else None,
+            findings=target_findings(backups, newest, refused, max_age, now),
         )
-    return clusters
+    if source.target is not None and not source.cluster:  # no document says which names are expected
+        _explain_ended_names(clusters, listed)
+    return list(clusters.values())
+
+
+def _explain_ended_names(
+    clusters: dict[str, _Cluster], listed: Mapping[str, tuple[Store, Sequence[StoredBackup]]]
+) -> None:
+    """Add to each overdue name how to retire it, and which name its server has now."""
+    late = {
+        name for name, each in clusters.items() if any(f.code is Code.BACKUP_OVERDUE for f in each.findings)
+    }
+    ended = [name for name in late if clusters[name].last_backup_time]
+    ids = concurrently(lambda name: cluster_id_of(*listed[name]), list(listed)) if ended else {}
+    current = {cluster_id: name for name, cluster_id in ids.items() if cluster_id and name not in late}
+    for name in ended:
+        hint = retirement_hint(name, len(listed[name][1]), current.get(ids[name], ""))
+        first, *others = clusters[name].findings  # no finding is worse than BackupOverdue
+        clusters[name] = replace(
+            clusters[name], findings=(replace(first, message=f"{first.message}; {hint}"), *others)
+        )
 
 
 def _describe_findings(named: Sequence[tuple[str, Finding]]) -> str:

@@ -15,7 +15,7 @@ from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.schedule.expiry import after_run
-from bao_backup.core.text import duration_in_words, size_in_words
+from bao_backup.core.text import count_in_words, duration_in_words, size_in_words
 
 FIRST_RETRY = timedelta(minutes=1)
 LONGEST_RETRY = timedelta(minutes=15)
@@ -63,9 +63,39 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     current.set_condition("BackupReady", "True", "BackupSucceeded", message, since=result.finished)
     size, took = size_in_words(result.size), duration_in_words(result.finished - result.started)
     current.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {took}", *result.warnings)))
+    record_checks(current, result)
+    _record_move(current, result, before)
     _record_keys(current, result)
     _record_inventory(current, result)
     _record_retention(current, result, before)
+
+
+def record_checks(current: Round, result: Result) -> None:
+    """Record the last verification and drill that a run knows of. The future never counts."""
+
+    def latest(*times: datetime | None) -> datetime | None:
+        return max((min(each, current.now) for each in times if each), default=None)
+
+    current.change(
+        last_verified_time=latest(current.status.last_verified_time, result.last_verified),
+        last_drill_time=latest(current.status.last_drill_time, result.last_drilled),
+    )
+
+
+def _record_move(current: Round, result: Result, before: SuccessfulBackup | None) -> None:
+    """Warn once if the backup went to another place than the last one. Only the manager knows both."""
+    location, count = current.status.last_backup_location, current.status.stored_backups
+    current.change(last_backup_location=result.location, stored_backups=result.stored)
+    folder = before.key.rpartition("/")[0] if before else ""
+    other_store = bool(location and result.location) and location != result.location
+    if folder and (other_store or folder != result.key.rpartition("/")[0]):
+        some = count_in_words(count, "backup") if count else "the backups"
+        message = (
+            f"the target was changed, and no run prunes or checks {some} in "
+            f"{location or 'the former target'}/{folder} any more: they stay readable with --target; "
+            "move them with bao-backup copy, or delete them with bao-backup prune --target"
+        )
+        current.report("BackupsLeftBehind", message, warning=True)
 
 
 def _latest_snapshot(result: Result) -> LatestSnapshot | None:

@@ -21,6 +21,7 @@ from typing import NamedTuple, Protocol
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import Task, task_run_name
+from bao_backup.core.catalog.scrub import NOTHING_READ
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import ActiveUpkeep, FinishedUpkeep, ObservedSchedule, UpkeepStatus
@@ -29,6 +30,7 @@ from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.reconcile.backup.run_status import record_checks
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
 
@@ -254,13 +256,16 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
     status = replace(status, active=None, last=last)
+    record_checks(current, result)
     if result.succeeded:
-        current.set_condition(kind.condition, "True", result.reason, result.message, since=result.finished)
+        holds = "Unknown" if result.reason == NOTHING_READ else "True"
+        current.set_condition(kind.condition, holds, result.reason, result.message, since=result.finished)
         current.report(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
         if kind.task is Task.DRILL:
             seconds = result.recovery_seconds
             current.change(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
-        return replace(status, last_success_time=result.finished)
+        # A scrub that had nothing to read is no success for an objective.
+        return status if result.reason == NOTHING_READ else replace(status, last_success_time=result.finished)
     # An interrupted run says nothing about the backups: the previous result stays valid.
     # Nor does a run that could not read them end the damage that an earlier one found.
     before = current.status.condition(kind.condition)

@@ -1,0 +1,77 @@
+"""Backups that a changed document leaves unmanaged or unusable, with their count and the remedy."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import Enum, auto
+from typing import NamedTuple
+
+from bao_backup.core.catalog.listing import ClusterBackups
+from bao_backup.core.text import count_in_words, time_in_words
+
+
+class Unmanaged(NamedTuple):
+    """What some backups are, and what to do about them."""
+
+    words: str
+    remedy: str
+
+    @property
+    def message(self) -> str:
+        """Both, in one line."""
+        return f"{self.words}; {self.remedy}"
+
+
+class Misfit(Enum):
+    """Why a backup in the cluster's own folder does not fit its document."""
+
+    OTHER_CLUSTER = auto()
+    UNTRUSTED = auto()
+    DENIED = auto()
+
+
+def left_behind(former: ClusterBackups) -> Unmanaged:
+    """Backups of the same server in another folder: the document had another name, or path prefix."""
+    name = f"{former.namespace}/{former.cluster}"
+    below = f" (path prefix {former.path_prefix})" if former.path_prefix else ""
+    return Unmanaged(
+        f"the same server has {count_in_words(len(former.backups), 'backup')} as {name}{below}, the last of "
+        f"{time_in_words(former.backups[0].taken)}: if its document was renamed or moved, no run prunes them",
+        f"they stay readable with --target and --cluster {name}; bao-backup prune with these options deletes "
+        f"old ones, and bao-backup health --retired {name} ends the alarm",
+    )
+
+
+def misfits(kind: Misfit, count: int, *, more: bool, cluster_ids: Sequence[str] = ()) -> Unmanaged:
+    """`more`: not all receipts were read. `cluster_ids` are those of the other clusters."""
+    some = f"{'at least ' if more else ''}{count_in_words(count, 'earlier backup')}"
+    match kind:
+        case Misfit.OTHER_CLUSTER:
+            return Unmanaged(
+                f"the folder has {some} of another cluster ({', '.join(cluster_ids[:3])}), which retention "
+                "neither counts nor deletes",
+                f"if the servers were replaced, bao-backup prune --cluster-id {cluster_ids[0]} deletes old "
+                "ones; otherwise give each cluster a name of its own",
+            )
+        case Misfit.UNTRUSTED:
+            return Unmanaged(
+                f"no key in trustedKeys signed {some}: latest and restore refuse them, and only maxAge "
+                "deletes them",
+                "add the former public key to trustedKeys; for unsigned ones, restore and prune with "
+                "--target and without --trusted-key",
+            )
+        case Misfit.DENIED:
+            return Unmanaged(
+                f"these credentials may not read {some}, which retention keeps",
+                "if the target's encryption key or identity was changed, allow it to use the former key",
+            )
+
+
+def retirement_hint(name: str, count: int, successor: str) -> str:
+    """For a watchdog: what the backups of a name without new ones may be. `successor` has the same server."""
+    some = count_in_words(count, "backup")
+    if successor:
+        what = f"its {some} are of the same server as {successor}, so it was probably renamed; if so"
+    else:
+        what = f"it has {some}; if it was renamed or shut down"
+    return f"{what}, --retired {name} ends this alarm, and deletes nothing"
