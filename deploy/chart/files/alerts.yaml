@@ -105,7 +105,7 @@ groups:
           summary: "A backup of {{ $labels.namespace }}/{{ $labels.name }} is damaged."
           description: >-
             `bao-backup list` shows which. Take another backup, keep the older ones, and run
-            `bao-backup verify --all`.
+            `bao-backup verify --all`. Repair the damaged one from a copy, or remove it with `bao-backup discard`.
       - alert: BaoBackupNotVerified
         expr: openbao_backup_finding{code=~"ScrubFailed|ScrubOverdue", severity="warning"}
         annotations:

@@ -14,7 +14,7 @@ from bao_backup.core.errors.base import BaoBackupError
 AUDITED = frozenset(
     {
         *("backup", "restore", "root-token", "prune", "accept", "pin", "unpin", "trigger", "drill"),
-        *("prove", "reseal", "copy", "browse"),
+        *("prove", "reseal", "copy", "discard", "browse"),
         *("secrets list", "secrets get", "secrets diff", "secrets history", "secrets restore"),
     }
 )

@@ -61,6 +61,7 @@ TASKS = {
         "pin": ("catalog.pin", "Protect a backup from retention."),
         "unpin": ("catalog.pin", "Let retention delete a backup again."),
         "accept": ("catalog.accept", "Accept a backup that has shrunk."),
+        "discard": ("catalog.discard", "Remove a damaged or lost backup."),
         "copy": ("catalog.copy", "Copy backups into a secondary target."),
         "reseal": ("barrier.reseal", "Copy a backup under new unseal keys."),
     },

@@ -126,3 +126,5 @@ def test_a_backup_that_no_server_can_start_with(
     good, (said,) = target.verdicts()
     assert (good, said["passed"], said["reason"], said["level"]) == (False, False, "DrillFailed", "Loaded")
     assert "mount table" in said["message"]
+    code, discarded, messages = target.run("discard", KEY, "--yes", *options)
+    assert (code, discarded.get("damage")) == (0, "DrillFailed"), messages

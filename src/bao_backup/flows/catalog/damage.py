@@ -55,7 +55,7 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     try:
         record = attest(store, AttestationKind.DAMAGED, key, sha256, damaged, _signing_key(source))
     except ObjectExistsError:
-        outcome = "it was recorded as damaged before"
+        outcome = f"it was recorded as damaged before; {_way_out(source)}"
     except StorageError as refused:
         verify = source.command("verify", key.rpartition("/")[2])
         command = verify if isinstance(error, WRONG_BYTES) else "this command again"
@@ -64,7 +64,7 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
             f"to record it, use credentials that may write, and run {command}"
         )
     else:
-        outcome = "it is recorded as damaged, and does not count as good any more"
+        outcome = f"it is recorded as damaged, and does not count as good any more; {_way_out(source)}"
         if warning := exempt_if_pinned(store, key, record):
             source.context.reporter.report(f"warning: {key} is recorded as damaged; {warning}")
     return type(error)(error.doing, error.why, hint=f"{error.hint}; {outcome}", details=error.details)
@@ -88,7 +88,12 @@ def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationErr
     """The error for a backup with whole bytes, in which `prove` or a drill found damage."""
     why = f"its snapshot was found bad on {damaged.found:%Y-%m-%d} ({damaged.reason}), despite its checksums"
     hint = "do not rely on this backup; it counts again when the prove or drill that failed passes here"
-    return VerificationError(f"check {source.name}", why, hint=hint)
+    return VerificationError(f"check {source.name}", why, hint=f"{hint}; {_way_out(source)}")
+
+
+def _way_out(source: SnapshotSource) -> str:
+    name = source.stored.key.rpartition("/")[2]
+    return f"repair it with bao-backup copy from a secondary target, or else run bao-backup discard {name}"
 
 
 def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) -> DamagedBackup | None:

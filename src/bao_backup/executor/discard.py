@@ -1,0 +1,111 @@
+"""The work of `discard`: a mark proves nothing, so the check that failed is repeated before a backup goes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from bao_backup import __version__
+from bao_backup.core.catalog.evidence import DiscardedBackup
+from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
+from bao_backup.core.errors.drill import DrillFailedError
+from bao_backup.core.errors.keys import ArchiveForgedError, RecordsUnreadableError
+from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.snapshot.reader import GZIP_MAGIC
+from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.tasks import drill
+from bao_backup.flows.backup.discard import discard, find_body, refuse_if_held
+from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
+from bao_backup.flows.catalog.damage import WRONG_BYTES, damage_inside
+from bao_backup.flows.catalog.read import read_small
+from bao_backup.flows.catalog.reading import read_contents
+from bao_backup.flows.catalog.source import SnapshotSource, find_receipt
+from bao_backup.flows.run_context import RunContext
+
+_OF_KEYS = (ArchiveForgedError, RecordsUnreadableError)
+#: Evidence against the backup itself. Every other error means that it was not checked.
+_BAD = (*WRONG_BYTES, *_OF_KEYS, DrillFailedError)
+
+
+def discard_backup(
+    selected: SelectedBackups,
+    name: str,
+    context: RunContext,
+    *,
+    order_of: Callable[[SnapshotSource], drill.DrillOrder],
+    confirm: Callable[[str, BaoBackupError], None],
+    by: str,
+    reason: str,
+) -> tuple[str, DiscardedBackup]:
+    """Remove the backup if it is bad or lost. Returns its key, and the trace.
+
+    Args:
+        selected: the cluster's backups.
+        name: the backup's key, or a part of it.
+        context: of this run.
+        order_of: gives the keys and the server, for damage that only these show.
+        confirm: gets the key and the fault, and raises unless the backup is to go.
+        by: the person.
+        reason: the person's reason.
+    """
+    store, backup, signing_key = selected.store, selected.find(name), selected.signing_key
+    key, receipt = backup.key, find_receipt(store, backup.key)
+    refuse_if_held(backup, selected.backups(), receipt, context.clock.now())
+    body = find_body(store, key)
+    fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "its body is gone")
+    if body is not None:
+        fault = _fault_of(SnapshotSource(store, body, context, receipt, selected.recorder), order_of)
+    confirm(key, fault)
+    context.cancellation.raise_if_cancelled()
+    trace = DiscardedBackup(
+        time=context.clock.now(),
+        by=by,
+        reason=reason,
+        damage=fault.reason,
+        message=fault.why,
+        tool=f"bao-backup {__version__}",
+    )
+    discard(
+        store,
+        key,
+        body,
+        receipt,
+        trace,
+        signing_key=signing_key,
+        evidence_days=selected.retention.evidence_days if selected.retention else EVIDENCE_DAYS,
+        warn=lambda text: context.reporter.report(f"warning: {text}"),
+    )
+    return key, trace
+
+
+def _fault_of(
+    source: SnapshotSource, order_of: Callable[[SnapshotSource], drill.DrillOrder]
+) -> BaoBackupError:
+    """What is wrong with the backup now. Raises if it is good, or could not be checked."""
+    key, context = source.stored.key, source.context
+    doing = f"discard {key}"
+    if source.receipt is None and not read_small(source.store, key, len(GZIP_MAGIC)).startswith(GZIP_MAGIC):
+        why = "not checked: it has no receipt, and another program may have packed or encrypted it"
+        raise NotASnapshotError(doing, why, hint="delete it with the store's own tool, if you are sure")
+    try:
+        context.reporter.report(f"reading {source.name}")
+        read_contents(source)
+        marked = damage_inside(source)
+        if marked is not None and marked.reason == DrillFailedError.reason:
+            drill.execute(replace(order_of(source), canaries=()), source, context)
+        elif marked is not None and marked.reason in {each.reason for each in _OF_KEYS}:
+            order = order_of(source)
+            if order.keys is None:
+                why = f"not checked: it is recorded as {marked.reason}, which only its keys can confirm"
+                raise ConfigurationError(doing, why, hint="give --unseal-keys, or the option of its seal")
+            (unsealed,) = order.keys.unseal_all([source], context.cancellation, order.terminal)
+            raise_if_unreadable(source, prove(source, unsealed).records)
+    except _BAD as error:
+        return error
+    if marked is not None and (stays := damage_inside(source)):
+        why = f"no check here confirms that it is bad ({stays.reason})"
+        raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
+    hint = f"only retention deletes good backups; a wrong mark ends with {source.command('verify', key)}"
+    raise ConfigurationError(doing, "it is good: it passed the check", hint=hint)

@@ -1,0 +1,107 @@
+"""Removes one bad backup from a target, and leaves the trace of that in the history.
+
+The body goes first. So a lock refuses before anything has changed, and a full disk has room for the trace.
+After a crash the backup counts as lost, and the next `discard` finishes the work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import datetime
+
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.attestation import AttestationKind, SigningKey, encode_attestation
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.evidence import DiscardedBackup
+from bao_backup.core.catalog.holds import RELEASES
+from bao_backup.core.catalog.listing import age_order, catalogue
+from bao_backup.core.catalog.names import attestation_key, named_statements, receipt_key
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import (
+    ObjectChangedError,
+    ObjectLockedError,
+    ObjectNotFoundError,
+    StorageError,
+    StorageFullError,
+)
+from bao_backup.core.storage.objects import Stored
+from bao_backup.core.text import time_in_words
+from bao_backup.flows.backup.receipts import check_deleted
+from bao_backup.flows.catalog.history import read_entry, write_entries
+from bao_backup.flows.catalog.holds.exemption import delete_mark
+from bao_backup.ports import Store
+
+
+def refuse_if_held(
+    backup: StoredBackup, backups: Sequence[StoredBackup], receipt: Receipt | None, now: datetime
+) -> None:
+    """Raise ConfigurationError or ObjectLockedError if anything but its damage keeps the backup."""
+    doing = f"discard {backup.key}"
+    if backup.pinned_until is not None and backup.pinned_until > now:
+        raise ConfigurationError(doing, "it is pinned", hint="run bao-backup unpin first")
+    for each in backups:
+        if each.shrunk and each.taken <= now and age_order(each) >= age_order(backup):
+            name = each.key.rpartition("/")[2]
+            hint = f"it may hold the missing data; run bao-backup accept {name} first"
+            raise ConfigurationError(doing, f"it is held, because {name} has shrunk", hint=hint)
+    if backup.unknown:
+        why = f"it is held by {backup.unknown[0]}, which this version does not know"
+        raise ConfigurationError(doing, why, hint="use a newer bao-backup")
+    until = receipt.locked_until if receipt else None
+    if until is not None and until > now:
+        raise ObjectLockedError(doing, f"it is locked until {time_in_words(until)}, as its receipt says")
+
+
+def find_body(store: Store, key: str) -> Stored | None:
+    """The backup's object. None if it is gone. Raises StorageError."""
+    try:
+        return store.head(key)
+    except ObjectNotFoundError:
+        return None
+
+
+def discard(
+    store: Store,
+    key: str,
+    judged: Stored | None,
+    receipt: Receipt | None,
+    trace: DiscardedBackup,
+    *,
+    signing_key: SigningKey | None,
+    evidence_days: int,
+    warn: Callable[[str], None],
+) -> None:
+    """Delete the backup, unless it was pinned or replaced since it was `judged`. Raises as `refuse_if_held`.
+
+    After any other StorageError, whatever is left still shows the damage.
+    """
+    doing, folder = f"discard {store.location}/{key}", key.rpartition("/")[0]
+    backups = catalogue(store.list(folder), folder)
+    backup = next((each for each in backups if each.key == key), None)
+    if backup is None or find_body(store, key) != judged:
+        raise ObjectChangedError(doing, "somebody replaced or deleted it since it was checked")
+    refuse_if_held(backup, backups, receipt, trace.time)
+    entry, errors = read_entry(store, backup)
+    if errors:
+        raise errors[0]
+    kind = AttestationKind.DISCARDED
+    statement = encode_attestation(kind, key, receipt.sha256 if receipt else "", trace, signing_key)
+    objects = {**entry.objects, attestation_key("", kind, trace.time): statement.decode()}
+    if judged is not None:
+        store.delete(key)
+        check_deleted(store, key)
+    try:
+        write_entries(store, [replace(entry, objects=objects)], trace.time, evidence_days)
+    except StorageError as error:
+        if receipt is not None and not isinstance(error, StorageFullError):
+            why = f"its body is gone, and its receipt stays, because no trace can be written: {error.why}"
+            raise type(error)(doing, why, hint="run it again, with credentials that may write") from error
+        warn(f"reports will not show that it was discarded: {error.why}")
+    store.delete(receipt_key(key))
+    releases = {attestation_key(*name) for name in named_statements(backup.attestations, RELEASES)}
+    for each in sorted(set(backup.attestations) - releases):
+        with suppress(ObjectLockedError):  # without its backup it counts for nothing, and a prune deletes it
+            delete_mark(store, each)

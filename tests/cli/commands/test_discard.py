@@ -1,0 +1,169 @@
+"""`discard`: only a backup that is bad now, or lost, is removed, and the report remembers it."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+from tests.cli.commands.test_verify import flip
+from tests.cli.world import DAY, FIRST, both
+from tests.core.barrier.altered import altered, flipped, write_keys
+from tests.core.barrier.test_genuine import KEY, RECORDS
+from tests.core.snapshot.archives import GENUINE
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.catalog.attestation import AttestationKind, encode_attestation
+from bao_backup.core.catalog.evidence import DamagedBackup
+from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.storage import ObjectLockedError, StorageFullError, StorageUnavailableError
+from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.executor.discard import discard_backup
+from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.run_context import RunContext
+from bao_backup.terminal.progress import LogReporter
+from bao_backup.testing.store import Fault, FaultyStore
+
+LATER = datetime(2999, 1, 1, tzinfo=UTC)
+POLICY = b"sys/policy/default"
+
+
+@pytest.fixture
+def bad(command, world):
+    """The key of a backup that is recorded as damaged."""
+    key = world.add(0)
+    flip(world.target / key, -20)
+    assert f"bao-backup discard {key.rpartition('/')[2]}" in command("verify", key).out
+    return key
+
+
+def traces(command):
+    """What the report says was discarded."""
+    releases = command("report", "--since", "2020-01-01", "-o", "json").json["releases"]
+    return [(each["backup"], each["reason"]) for each in releases if each["kind"] == "discarded"]
+
+
+def plant(world, key, reason):
+    """Write a mark, as anybody may who can write to the bucket."""
+    time = datetime.fromtimestamp(int((world.target / key).stat().st_mtime), UTC)
+    mark = DamagedBackup(time=time, found=time, reason=reason, message="planted", tool="")
+    body = encode_attestation(AttestationKind.DAMAGED, key, "0" * 64, mark)
+    (world.target / attestation_key(key, "damaged", time)).write_bytes(body)
+
+
+def discard(world, key, *faults, meanwhile=lambda: None):
+    """Discard through a store with these faults. `meanwhile` runs while the person is asked."""
+    target = parse_target_url(f"file://{world.target}")
+    store = FaultyStore(open_store(target, {}), faults)
+    selected = SelectedBackups(OpenTarget(store, target, CredentialFiles()), "default", "prod")
+    context = RunContext(SystemClock(), Cancellation(SystemClock()), LogReporter())
+    discard_backup(selected, key, context, order_of=None, confirm=lambda *_: meanwhile(), by="a", reason="r")
+
+
+@pytest.mark.parametrize("state", ["damaged", "lost", "without a receipt"])
+def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
+    """Scrubs pass again."""
+    good = world.add(1)
+    if state != "damaged":
+        (world.target / (bad if state == "lost" else receipt_key(bad))).unlink()
+    assert command("verify", "--all").code != 0
+    assert "--yes" in command("discard", bad).complaint
+    answer = command("discard", bad[-13:-5], "--yes", "--reason", "bad disk", "-o", "json")
+    assert (answer.code, answer.json["key"]) == (0, bad)
+    assert answer.json["damage"] == ("ObjectNotFound" if state == "lost" else "ArchiveCorrupt")
+    assert {each for each in world.files() if ".verified-" not in each} == both(good)
+    assert (command("scrub").code, command("verify", "--all").code) == (0, 0)
+    assert traces(command) == [(bad, "bad disk")]
+
+
+@pytest.mark.parametrize(
+    ("reason", "said"),
+    [
+        ("", "it is good"),
+        ("ArchiveCorrupt", "it is good"),
+        ("RecordsUnreadable", "only its keys"),
+        ("MadeUp", "no check here confirms"),
+    ],
+)
+def test_a_mark_alone_deletes_nothing(command, world, reason, said):
+    """The backup is whole."""
+    key = world.add(0)
+    if reason:
+        plant(world, key, reason)
+    before = world.files()
+    assert said in command("discard", key, "--yes").complaint
+    assert world.files() == before
+
+
+def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):
+    """The same mark on a backup that opens is refused."""
+    keys = ("--unseal-keys", write_keys(tmp_path / "keys", KEY))
+    good = world.add(0, body=GENUINE.read_bytes())
+    broken = world.add(1, body=altered({POLICY: flipped(RECORDS[POLICY])}))
+    assert command("prove", broken, *keys).code == 6
+    plant(world, good, "RecordsUnreadable")
+    assert "it is good" in command("discard", good, "--yes", *keys).complaint
+    assert command("discard", broken, "--yes", *keys, "-o", "json").json["damage"] == "RecordsUnreadable"
+    assert world.files() == both(good)
+
+
+def test_what_another_program_encrypted_is_not_called_bad(command, world):
+    """Nobody has checked it."""
+    key = world.add(0, proven=False, body=bytes(range(256)))
+    assert "not checked" in command("discard", key, "--yes").complaint
+    assert world.files() == {key}
+
+
+@pytest.mark.parametrize("hold", ["pinned", "shrunk", "does not know", "locked"])
+def test_a_held_backup_stays(command, world, bad, hold):
+    """However bad it is."""
+    newer = world.add(1)
+    receipt = json.loads((world.target / receipt_key(bad)).read_bytes())
+    name, content = {
+        "pinned": (pin_key(bad, LATER), {}),
+        "shrunk": (attestation_key(newer, "shrunk", FIRST + DAY), {}),
+        "does not know": (f"{bad}.later.json", {}),
+        "locked": (receipt_key(bad), receipt | {"lockedUntil": "2099-01-01T00:00:00Z"}),
+    }[hold]
+    (world.target / name).write_text(json.dumps(content))
+    before = world.files()
+    assert hold in command("discard", bad, "--yes").complaint
+    assert world.files() == before
+
+
+@pytest.mark.parametrize("change", ["pinned", "replaced"])
+def test_a_change_while_the_person_is_asked_stops_it(world, bad, change):
+    """Somebody pins the backup, or repairs it."""
+    meanwhile = (world.target / pin_key(bad, LATER)).touch if change == "pinned" else lambda: world.add(0)
+    with pytest.raises(BaoBackupError, match=change):
+        discard(world, bad, meanwhile=meanwhile)
+    assert both(bad) <= world.files()
+
+
+def test_a_hold_of_the_store_changes_nothing(command, world, bad):
+    """No trace says that it was discarded."""
+    before = world.files()
+    with pytest.raises(ObjectLockedError):
+        discard(world, bad, Fault("delete", ObjectLockedError("delete", "a legal hold"), key=bad))
+    assert (world.files(), traces(command)) == (before, [])
+
+
+@pytest.mark.parametrize(("method", "call"), [("delete", 1), ("create", 2), ("delete", 2)])
+def test_after_a_fault_it_is_run_again(command, world, bad, method, call):
+    """Meanwhile the backup never counts as good."""
+    with pytest.raises(StorageUnavailableError):
+        discard(world, bad, Fault(method, StorageUnavailableError("ask", "503"), call=call))
+    assert command("verify", bad).code != 0
+    discard(world, bad)
+    assert (world.files(), set(traces(command))) == (set(), {(bad, "r")})
+
+
+def test_a_full_disk_does_not_stop_it(world, bad, capsys):
+    """It says that the trace is missing."""
+    discard(world, bad, Fault("create", StorageFullError("write", "no space left"), times=9))
+    assert world.files() == set()
+    assert "reports will not show" in capsys.readouterr().err
