@@ -78,14 +78,14 @@ def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
     assert SECRET not in failed.stderr + done.stderr
 
 
-@pytest.mark.parametrize("name", ["scrub", "drill", "copy"])
+@pytest.mark.parametrize("name", ["scrub", "drill", "copy", "prune", "verify --all"])
 def test_the_tasks_tell_their_failures(site, name):
     """Here the target is gone."""
     site.configure(site.document())
     site.store.rmdir()
     with Hook() as hook, Hook() as ping:
-        assert run(site, name, "--notify", hook.address, "--ping", ping.address).returncode != 0
-    assert hook.told() == [("firing", f"{name.title()}Failed", "default/bao")]
+        assert run(site, *name.split(), "--notify", hook.address, "--ping", ping.address).returncode != 0
+    assert hook.told() == [("firing", f"{name.split()[0].title()}Failed", "default/bao")]
     assert ping.accepted[-1].path.endswith("/fail")
 
 

@@ -1,20 +1,24 @@
-"""Gives a command that cron runs the options --notify and --ping, and tells how it ended."""
+"""Gives a command that cron runs the options --notify, --ping and --silent, and tells how it ended."""
 
 from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import redirect_stdout, suppress
+from io import StringIO
+from pathlib import Path
 from typing import Any
 
 import click
 
-from bao_backup.cli.selection.cluster import ClusterSelection, open_document
+from bao_backup.blocking import FILE_SECONDS, within
+from bao_backup.cli.selection.cluster import ClusterSelection, name_and_receivers
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
+from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
-from bao_backup.terminal.output import print_message
+from bao_backup.terminal.output import print_message, write_out
 
 Command = Callable[..., Any]
 _RESULT = "bao_backup.result"
@@ -26,12 +30,16 @@ def announce(result: Result) -> None:
 
 
 def announced(name: str) -> Callable[[Command], Command]:
-    """Decorate a command, below its other options. It takes `source`, and calls `announce` or raises."""
+    """Decorate a command, below its options. It takes `source` and `quiet`, and announces or raises."""
 
     def decorate(command: Command) -> Command:
+        @click.option("--silent", is_flag=True, help="After a success, print only warnings: for cron.")
         @functools.wraps(command)
-        def telling(*arguments: Any, notify: NotifyOptions, **options: Any) -> Any:
+        def telling(*arguments: Any, notify: NotifyOptions, silent: bool, **options: Any) -> Any:
+            options["quiet"] |= silent
             run = functools.partial(command, *arguments, **options)
+            if silent:
+                run = functools.partial(_silently, run)
             return (
                 _run_and_tell(name, run, notify, options)
                 if any(notify) and not options.get("dry_run")
@@ -41,6 +49,18 @@ def announced(name: str) -> Callable[[Command], Command]:
         return notify_options(telling)
 
     return decorate
+
+
+def _silently(run: Callable[[], Any]) -> Any:
+    """Run, and print the answer only after a failure."""
+    answer, code = StringIO(), True
+    try:
+        with redirect_stdout(answer):
+            code = run()
+        return code
+    finally:
+        if code and answer.getvalue():
+            write_out(answer.getvalue().removesuffix("\n"))
 
 
 def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, options: dict[str, Any]) -> Any:
@@ -56,7 +76,12 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         print_message(f"warning: {error.message}")
 
     notifiers = {}
-    for receiver, opened in notify.receivers(command=name).read().items():
+    try:
+        receivers = within(FILE_SECONDS, notify.receivers(command=name).read)
+    except TimeoutError as error:
+        print_message(f"warning: read the receivers: {error.strerror}")
+        receivers = notify._replace(file=None).receivers(command=name).read()
+    for receiver, opened in receivers.items():
         if isinstance(opened, BaoBackupError):
             warn(opened)
         else:
@@ -73,19 +98,28 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         raise
     finally:
         if _RESULT in meta:
-            job = (source.config, source.cluster, source.target, options.get("into"), options.get("what"))
-            file = f"notifications-{name}-{sha256(ascii([*map(str, job)]).encode()).hexdigest()[:12]}.json"
-            store = LedgerFile((options.get("state") or default_state()) / file)
-            notifications.end(meta[_RESULT], *_cluster_of(source), store)
+            about = [source.config, source.cluster, source.target, options.get("into"), options.get("what")]
+            about += (options[each] for each in ("key", "unproven", "cluster_id") if each in options)
+            job = f"{name}-{sha256(ascii([*map(str, about)]).encode()).hexdigest()[:12]}"
+            store = LedgerFile((options.get("state") or default_state()) / f"notifications-{job}.json")
+            notifications.end(meta[_RESULT], *_cluster_of(name, source, meta[_RESULT]), store, job)
 
 
-def _cluster_of(source: ClusterSelection) -> tuple[str, tuple[str, ...]]:
-    """The cluster's name, and the receivers that its document chose."""
+def _cluster_of(name: str, source: ClusterSelection, result: Result) -> tuple[str, tuple[str, ...]]:
+    """NAMESPACE/NAME, and the receivers that its document chose. No name is better than another cluster's."""
     from bao_backup.cli.selection.without_document import cluster_of_target
 
-    if source.config is not None and source.target is None and source.config.exists():
-        # The run has reported a document that cannot be read.
-        with suppress(BaoBackupError), open_document(source.config, source.cluster) as document:
-            chosen = document.spec.backup.notify if document.spec.backup else ()
-            return f"{document.metadata.namespace}/{document.metadata.name}", chosen
-    return "/".join(cluster_of_target(source)), ()
+    if (config := source.config) is not None and source.target is None:
+        # The run has reported a document that cannot be read. A pipe cannot be read again.
+        with suppress(BaoBackupError, OSError):
+            if known := within(
+                FILE_SECONDS, lambda: _is_stored(config) and name_and_receivers(config, source.cluster)
+            ):
+                return known
+    if source.cluster or (name == "backup" and source.target is not None):
+        return "/".join(cluster_of_target(source)), ()
+    return "/".join(result.key.split("/")[-3:-1]) if is_backup_key(result.key) else "", ()
+
+
+def _is_stored(config: Path) -> bool:
+    return config.is_file() or config.is_dir()

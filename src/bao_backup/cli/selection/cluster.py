@@ -239,6 +239,16 @@ def open_document(config: Path, cluster: str | None) -> AbstractContextManager[O
     return _parsed(named[_choose(cluster, list(named), config)])
 
 
+def name_and_receivers(config: Path, cluster: str | None) -> tuple[str, tuple[str, ...]]:
+    """NAMESPACE/NAME of the selected document, and the receivers that it chose. It need not be valid."""
+    named = _clusters_in(config)
+    name = _choose(cluster, list(named), config)
+    chosen: Any = named[name][0].content
+    for field in ("spec", "backup", "notify"):
+        chosen = chosen.get(field) if isinstance(chosen, dict) else None
+    return name, tuple(map(str, chosen)) if isinstance(chosen, list) else ()
+
+
 def _clusters_in(config: Path) -> dict[str, list[Document]]:
     """NAMESPACE/NAME -> its documents."""
     from bao_backup.adapters.documents import STANDARD_INPUT, document_files, read_documents

@@ -10,6 +10,7 @@ import msgspec
 
 from bao_backup.core.health.finding import Severity
 from bao_backup.core.notify.markup import as_markdown, as_text
+from bao_backup.core.notify.runs import FAILURES
 from bao_backup.core.notify.summary import Summary
 from bao_backup.core.notify.wording import lead_sentence
 from bao_backup.core.text import count_in_words, time_in_words
@@ -74,10 +75,15 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
         return f"STILL {self.severity.upper()}" if self.state is State.REMINDER else self.severity.upper()
 
     @property
+    def who(self) -> str:
+        """Its cluster. A run from cron may fail before it knows that."""
+        return self.cluster or ("an unknown cluster" if self.code in FAILURES.values() else "the manager")
+
+    @property
     def heading(self) -> str:
         """What it is about: "CRITICAL BackupFailing of default/vault"."""
         subject = f" ({self.subject})" if self.subject else ""
-        return f"{self.label} {self.code}{subject} of {self.cluster or 'the manager'}"
+        return f"{self.label} {self.code}{subject} of {self.who}"
 
 
 def _is_short(_title: str, text: str) -> bool:
@@ -159,7 +165,7 @@ class Message(Value, frozen=True, kw_only=True):
             yield from (*_describe(each, longest), "")
         others: dict[str, list[str]] = {}
         for each in self.notices[shown:]:
-            others.setdefault(f"{each.label} {each.code}", []).append(each.cluster or "the manager")
+            others.setdefault(f"{each.label} {each.code}", []).append(each.who)
         for what, names in others.items():
             more = f" and {len(names) - MOST_IN_TEXT} more" if len(names) > MOST_IN_TEXT else ""
             yield f"Also {what}: {', '.join(names[:MOST_IN_TEXT])}{more}."
@@ -193,7 +199,7 @@ class Message(Value, frozen=True, kw_only=True):
 
 def _describe(notice: Notice, longest: int) -> Iterator[str]:
     """One plain sentence, the remedy, and at most so many characters of the details."""
-    who, since = notice.cluster or "the manager", time_in_words(notice.since)
+    who, since = notice.who, time_in_words(notice.since)
     if notice.state is State.REMOVED:
         yield f"Nobody watches this for {who} any more: its document, or the part for this, is gone."
     elif notice.over:

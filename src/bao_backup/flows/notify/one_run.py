@@ -6,6 +6,8 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from uuid import uuid4
 
+from msgspec.structs import replace
+
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.finding import Code
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
@@ -38,17 +40,25 @@ class RunNotifications:
         """Ping the start, without waiting for it."""
         self._start.start()
 
-    def end(self, result: Result, cluster: str, chosen: tuple[str, ...], store: LedgerStore) -> None:
-        """Tell each failure, the end of earlier findings, and what an earlier run could not deliver."""
+    def end(
+        self, result: Result, cluster: str, chosen: tuple[str, ...], store: LedgerStore, job: str
+    ) -> None:
+        """Tell each failure, the end of earlier findings, and what an earlier run could not deliver.
+
+        If the cluster is not known, `job` tells its findings from those of other jobs.
+        """
+        subject = "" if cluster else job
         now, names = self._clock.now(), list(without_pings(self._notifiers))
         current = {
-            Key(cluster, each.code, each.subject): Open(each, chosen)
+            Key(cluster, each.code, each.subject or subject): Open(
+                replace(each, subject=each.subject or subject), chosen
+            )
             for each in run_findings(self._command, result)
         }
         ledger, messages = SavedLedger(store, self._warn), {}
         if names:
             ledger.sync()
-            failure = Key(cluster, FAILURES[self._command], "")
+            failure = Key(cluster, FAILURES[self._command], subject)
             # Each failure is news. And a failed run says nothing about retention or credentials.
             for name, own in ledger.entries.items() if result.exit_code else ():
                 ledger.entries = ledger.entries | {name: {k: v for k, v in own.items() if k != failure}}

@@ -10,6 +10,7 @@ from typing import Any
 
 import click
 
+from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
@@ -26,7 +27,14 @@ from bao_backup.executor.tasks.frame import plan_task, run_task
 from bao_backup.executor.tasks.prune import PruneOrder
 from bao_backup.executor.tasks.table import PRUNE
 from bao_backup.flows.backup.retention import JustifiedPlan
-from bao_backup.terminal.output import output_option, print_json, print_message, print_table, result_option
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_table,
+    quiet_option,
+    result_option,
+)
 from bao_backup.terminal.progress import LogReporter
 
 EPILOG = """\b
@@ -97,6 +105,8 @@ def _age(text: str) -> timedelta:
 @click.option("--dry-run", is_flag=True, help="Print the plan with its reasons, and delete nothing.")
 @click.option("--timeout", metavar="DURATION", help="Leave the rest to the next prune after this time.")
 @result_option
+@quiet_option
+@announced("prune")
 def prune_command(
     *,
     source: ClusterSelection,
@@ -106,6 +116,7 @@ def prune_command(
     dry_run: bool,
     timeout: str | None,
     result: Path | None,
+    quiet: bool,
 ) -> int:
     """Apply the retention policy to the cluster's backups, and print the reason for each decision.
 
@@ -115,7 +126,7 @@ def prune_command(
     def load() -> PruneOrder:
         selected = select_backups(source, Task.PRUNE)
         policy = retention_with(selected.retention, selected.spec, given)
-        if output == "table" and policy is not None and _has_keep_rules(policy):
+        if output == "table" and not quiet and policy is not None and _has_keep_rules(policy):
             print_message(f"keep rules count in the time zone {policy.time_zone}")
         return PruneOrder(selected, policy, cluster_id)
 
@@ -124,7 +135,7 @@ def prune_command(
             _print_plan(justified.plan)
 
     if dry_run:
-        justified = plan_task(PRUNE, load, result, LogReporter())
+        justified = plan_task(PRUNE, load, result, LogReporter(quiet=quiet))
         show(justified)
         plan = justified.plan
         print_message(f"{len(plan.kept)} to keep, {len(plan.dropped)} to drop; a dry run deletes nothing")
@@ -133,16 +144,18 @@ def prune_command(
         return 0
     # A manager kills its run when the time is over: end before that, with a result.
     seconds = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
-    done, _ = run_task(
+    done, ended = run_task(
         PRUNE,
         load,
         seconds=lambda: seconds_of(timeout) or seconds,
         pause=lambda: longest_pause(source),
         result_file=result,
-        reporter=LogReporter(),
+        reporter=LogReporter(quiet=quiet),
         on_plan=show,
     )
-    print_message(done.summary)
+    announce(ended)
+    if not quiet:
+        print_message(done.summary)
     if output == "json":
         # With all fields, also empty ones.
         outcome = {"kept": done.outcome.kept, "dropped": done.outcome.dropped, "failed": done.outcome.failed}

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 import click
 
+from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
@@ -49,6 +50,7 @@ _NOT_CHECKED = "Not checked"
 @time_options
 @click.option("--timeout", metavar="DURATION", help="End after this time. Default: no limit.")
 @quiet_option
+@announced("verify")
 def verify_command(
     *,
     source: ClusterSelection,
@@ -89,7 +91,7 @@ def verify_command(
         return VerifyRequest(selected, backups)
 
     with reporter_for(quiet=quiet) as reporter:
-        collected, _ = run_task(
+        collected, ended = run_task(
             VERIFY,
             load,
             seconds=lambda: seconds_of(timeout),
@@ -97,6 +99,7 @@ def verify_command(
             result_file=None,
             reporter=reporter,
         )
+    announce(ended)
     possible = (VerifyVerdict.PROVEN, VerifyVerdict.ADOPTED, VerifyVerdict.FAILED)
     return print_verdicts(*collected, possible, output=output, quiet=quiet)
 

@@ -1,0 +1,77 @@
+"""Commands from cron: what they print, and whose failure they tell."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from tests.cli.commands.test_verify import flip
+from tests.harness.receivers import Hook
+
+
+@pytest.fixture
+def hook(world, monkeypatch):
+    """A receiver, and a state directory for the ledger."""
+    monkeypatch.setenv("STATE_DIRECTORY", str(world.folder / "state"))
+    with Hook() as running:
+        yield running
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("line", ["backup", "verify --all", "scrub", "prune --max-count 1", "copy --into"])
+def test_silent_prints_nothing_after_a_success(command, world, line):
+    """So cron sends no mail. --quiet still prints the answer."""
+    world.add(0)
+    world.add(1)
+    (world.folder / "second").mkdir()
+    words = line.split() + ([f"file://{world.folder}/second"] if "copy" in line else [])
+    answer = command(*words, "--silent")
+    assert (answer.code, answer.out, answer.err) == (0, "", "")
+    assert command(*words, "--quiet").out
+
+
+def test_silent_prints_a_failure_and_its_end_is_told(command, world, hook):
+    """The remedy names the backup."""
+    key = world.add(0)
+    world.add(1)
+    flip(world.target / key, -20)
+    line = ("verify", "--all", "--silent", "--notify", hook.address)
+    answer = command(*line)
+    assert (answer.code, key in answer.out) == (6, True)
+    remedy = json.loads(hook.accepted[0].body)["data"]["findings"][0]["remedy"]
+    assert command(*remedy.rpartition("bao-backup ")[2].split(), "--yes").code == 0
+    assert command(*line).code == 0
+    assert hook.told() == [(state, "VerifyFailed", "default/prod") for state in ("firing", "resolved")]
+
+
+@pytest.mark.parametrize("line", ["backup", "verify latest", "scrub", "prune", "drill", "copy"])
+def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, line):
+    """And to the receiver that it chose."""
+    world.configure(world.document("payments", retenton={"maxCount": 3}, notify=["team"]))
+    receivers = (f"--notify=team={hook.address}", "--notify=http://127.0.0.1:1/")
+    assert command(*line.split(), *receivers).code == 1
+    assert [cluster for _, _, cluster in hook.told()] == ["default/payments"]
+
+
+def test_no_name_is_made_up(command, world, hook):
+    """Neither for a file that cannot be read, nor for a target whose cluster was not named."""
+    flip(world.target / world.add(0), -20)
+    world.config.write_text("{")
+    command("backup", "--notify", hook.address)
+    for folder in (world.folder / "gone", world.target):
+        command("verify", "--all", "--target", f"file://{folder}", "--notify", hook.address, config=None)
+    assert [cluster for _, _, cluster in hook.told()] == ["", "", "default/prod"]
+    assert json.loads(hook.accepted[0].body)["text"].startswith("The backup of an unknown cluster fails")
+
+
+def test_notify_test_says_where_receivers_belong(command, hook):
+    """With receivers, it shows their kinds."""
+    complaint = command("notify", "test").complaint
+    assert "secrets/bao-backup-notify" in complaint
+    assert "--config" not in complaint
+    given = (f"--notify=hc={hook.url}/ping/{'a' * 32}", f"--notify=ops={hook.address}")
+    kinds = {
+        each["name"]: each["kind"]
+        for each in command("notify", "test", *given, "-o", "json").json["receivers"]
+    }
+    assert kinds == {"hc": "ping of backup", "ops": "webhook"}
