@@ -8,7 +8,7 @@ from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, WELL, A, B, C, sa
 
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.evidence import Basis, Evidence, combine, evidence_of_marker, evidence_of_records
-from bao_backup.core.restore.health import Submitted
+from bao_backup.core.restore.health import Stability, Submitted, assess
 from bao_backup.core.restore.outcome import (
     doubts,
     foreseen_doubts,
@@ -90,6 +90,16 @@ def test_an_automatic_seal_has_no_unseal_keys(sent: Submitted, kind: type[Except
     assert type(error) is kind
     assert "awskms, key k" in error.hint
     assert "unseal keys" not in error.message + next_steps(sample("ax"), other_keys=False, automatic=True)[0]
+
+
+def test_a_server_that_fails_for_another_kind_of_seal_ends_the_wait() -> None:
+    """It answers 500 until it starts with the backup's seal. With the same kind, a 500 ends nothing."""
+    sent, failing = replace(ACCEPTED, seals=True, other_seal=True), [sample("ooo")] * 3
+    assert assess(sent, failing).stability is Stability.SEALED
+    assert assess(replace(sent, other_seal=False), failing).stability is Stability.NOT_YET
+    error = sealed_error("restore", sent, failing[0])
+    assert type(error) is RestoreUnknownError
+    assert "must have the seal of the backup" in error.hint
 
 
 def test_nothing_was_restored_is_said_with_what_shows_it() -> None:

@@ -253,7 +253,7 @@ def compare_keys(
         "a rekey since",
     )
     if unseal_keys_differ(contents.inventory, seal, receipt, leader):
-        words += ", and not today's"
+        words += ", and not today's seal" if seal.automatic else ", and not today's"
     else:
         words += "; they are today's only if nothing but the root key was rotated since"
         since += ", or a rotation of the root key"

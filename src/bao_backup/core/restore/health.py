@@ -101,6 +101,8 @@ class Submitted(Value, frozen=True, kw_only=True):
     seals: bool = False
     #: The backup's automatic seal with its key, for people. Empty if unseal keys open the backup.
     automatic_seal: str = ""
+    #: Whether the server has another kind of seal than the backup, as somebody accepted.
+    other_seal: bool = False
     #: The expiry of the marker, by the run's monotonic clock. Until then, only other data lacks it. 0 without
     #: a marker.
     marker_until: float = 0.0
@@ -172,7 +174,9 @@ def _sealed(submitted: Submitted, sample: HealthSample) -> bool:
     """Whether there is no leader, and the snapshot's receiver or every reachable node is sealed now."""
     if sample.leader is not None:
         return False
-    if sample.state_of(submitted.leader.address, submitted.leader.ip) is NodeState.SEALED:
+    receiver = sample.state_of(submitted.leader.address, submitted.leader.ip)
+    # After a migration of its seal, a server can still read its older data, but answers 500 with it.
+    if receiver is NodeState.SEALED or (submitted.other_seal and receiver is NodeState.OTHER):
         return True
     answering = [node for node in sample.nodes if node.state is not NodeState.UNREACHABLE]
     sealed = [node for node in answering if node.state is NodeState.SEALED]

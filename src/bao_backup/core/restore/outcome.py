@@ -57,8 +57,15 @@ def doubts(evidence: Evidence) -> tuple[str, ...]:
 def sealed_error(
     doing: str, submitted: Submitted, sample: HealthSample
 ) -> RestoreSealedError | RestoreUnknownError:
-    """The error for a restore after which every node is sealed."""
+    """The error for a restore after which every node is sealed, or fails for its seal."""
     seen = sample.describe()
+    if (
+        submitted.other_seal
+        and sample.state_of(submitted.leader.address, submitted.leader.ip) is NodeState.OTHER
+    ):
+        why = f"the server fails ({seen}), as it does with the data of another kind of seal"
+        hint = f"on each server, {CONFIGURE_SEAL}; restart it, unseal it if it asks, then {_FIND_OUT}"
+        return RestoreUnknownError(doing, why, hint=hint)
     if submitted.seals and submitted.automatic_seal:
         cure = (
             f"give every server the seal of the backup ({submitted.automatic_seal}) with the very key of that"

@@ -91,7 +91,7 @@ class Proposal(Value, frozen=True, kw_only=True):
             return f"afterwards the backup's seal opens it ({inventory.seal_in_words}){today}; {recovery}"
         of_backup = "afterwards the unseal keys from the time of the backup open it"
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
-            return f"{of_backup}, and NOT today's"
+            return f"{of_backup}, and NOT today's" + " seal" * self.seal.automatic
         return f"{of_backup}; whether they are today's is not known"
 
     def lines(self) -> tuple[str, ...]:
@@ -127,10 +127,10 @@ def unseal_with(proposal: Proposal) -> str:
 
 
 def ends_sealed(proposal: Proposal) -> bool:
-    """Whether every server will seal itself: it lacks the keyring of another cluster, and cannot get it."""
+    """Whether every server needs a restart: for another kind of seal, or another cluster's unseal keys."""
     seal = seal_afterwards(proposal)
-    opens_itself = seal.automatic and seal.type == proposal.seal.type
-    return proposal.seals and not opens_itself and is_foreign(proposal.receipt, proposal.leader)
+    foreign = proposal.seals and not seal.automatic and is_foreign(proposal.receipt, proposal.leader)
+    return foreign or seal.type != proposal.seal.type
 
 
 class CompletedRestore(Value, frozen=True, kw_only=True):

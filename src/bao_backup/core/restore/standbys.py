@@ -58,6 +58,8 @@ def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
         "do not restore again, and leave the leader running; to keep the quorum, restart one standby at a"
         f" time in this order, and go on 15 s after it is unsealed again{keys}"
     )
+    if sum(node.voter for node in stale.nodes) == 1 and stale.more == 0:
+        order += "; a cluster of only two voters pauses meanwhile"
     return (order, *(one_line(_restart_of(node, stale)) for node in stale.nodes))
 
 

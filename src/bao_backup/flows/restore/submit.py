@@ -9,7 +9,7 @@ from bao_backup.core.errors.restore import RestoreCutOffError, RestoreError, Res
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.restore.compatibility import compare_versions
 from bao_backup.core.restore.health import HealthSample, Submitted
-from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.restore.proposal import Proposal, seal_afterwards
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.server.throttling import pause_after_refusal
@@ -66,6 +66,7 @@ class Submission:
             accepted=accepted,
             seals=proposal.seals,
             automatic_seal=inventory.seal_in_words if inventory.seal and inventory.seal.automatic else "",
+            other_seal=seal_afterwards(proposal).type != proposal.seal.type,
             marker_until=marker_until,
         )
 
