@@ -54,7 +54,7 @@ def test_damage_names_the_repair_and_then_the_removal():
 def test_every_reason_of_a_failure_has_a_remedy():
     """Those of the page of errors, without the reasons to wait that are no failure."""
     page = (Path(__file__).parents[3] / "docs/reference/errors.md").read_text()
-    tables = page[page.index("### Exit code 1") : page.index("\nIf a run leaves no result")]
+    tables = page[page.index("### Exit code 1") : page.index("\n## How a restore ends")]
     reasons = set(re.findall(r"^\| `(\w+)` \|", tables, re.MULTILINE))
     waits = {
         "NotConfigured",

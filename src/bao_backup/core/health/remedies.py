@@ -9,6 +9,7 @@ from bao_backup.core.catalog.names import parse_key
 # Each module adds its types to the tree of errors, in which a reason is looked up.
 from bao_backup.core.errors import configuration, drill, keys, kubernetes, server, storage  # noqa: F401
 from bao_backup.core.errors.base import error_type_of
+from bao_backup.core.run.job_reasons import REASONS
 
 #: For reasons that are no error's, or whose hint is written for somebody who has just typed a command.
 _REMEDIES = {
@@ -47,6 +48,8 @@ _CAUSES = {
     "InvalidDocument": "its document is not valid",
     "InvalidConfiguration": "its configuration is wrong",
     "SlotMissed": "no manager started it",
+    "SecretNotFound": "a Secret is missing",
+    "ServiceAccountNotFound": "its ServiceAccount is missing",
 }
 _CAUSES_BY_EXIT_CODE = {
     2: "the login to the server does not work",
@@ -65,7 +68,8 @@ def cause_of(reason: str) -> str:
 def remedy_of(reason: str) -> str:
     """What to do about a failure with this reason. Empty for an unknown one."""
     kind = error_type_of(reason)
-    return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else "")
+    of_job = REASONS[reason].hint if reason in REASONS else ""
+    return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else of_job)
 
 
 def remedy_of_damage(message: str) -> str:

@@ -214,4 +214,5 @@ def _describe(notice: Notice, longest: int) -> Iterator[str]:
 
 
 def _cut(text: str, longest: int) -> str:
-    return text if len(text) <= longest else f"{text[:longest]}..."
+    """Shorten the middle: an error ends with its own advice."""
+    return text if len(text) <= longest else f"{text[: longest // 2]} ... {text[-longest // 2 :]}"

@@ -17,7 +17,6 @@ from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job, read_even
 from bao_backup.adapters.kubernetes.job_outcome.not_started import find_start_failure, has_run
 from bao_backup.adapters.kubernetes.job_outcome.pod import ContainerStatus, Pod
 from bao_backup.adapters.kubernetes.job_outcome.reasons import (
-    REASONS,
     RunExplanation,
     exit_code_of_restore,
     parse_ended_because,
@@ -33,6 +32,7 @@ from bao_backup.adapters.kubernetes.manifests.work import BACKUP_TYPES
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.run.result import decode_result
 

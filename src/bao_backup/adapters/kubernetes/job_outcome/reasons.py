@@ -9,6 +9,7 @@ import re
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.restore import RestoreUnknownError
+from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.values import Value
 
 #: The maximum number of quoted characters of a foreign text.
@@ -18,57 +19,6 @@ _LONGEST_ENDED_BECAUSE = 1_000
 #: User and password, and the query, of an address: a registry's answer may contain signed URLs.
 _USER = re.compile(r"(?<=://)[^\s/@\"']*@")
 _QUERY = re.compile(r"(://[^\s?\"']*)\?[^\s\"']*")
-
-
-class ReasonMeaning(Value, frozen=True, kw_only=True):
-    """The exit code and the remedy of a reason."""
-
-    exit_code: int
-    hint: str
-
-
-#: docs/reference/errors.md explains each.
-REASONS = {
-    "ImageNotFound": ReasonMeaning(
-        exit_code=1,
-        hint="correct spec.backup.image, or let the nodes pull it: registry, network, imagePullSecrets",
-    ),
-    "SecretNotFound": ReasonMeaning(
-        exit_code=1, hint="create it in the cluster's namespace, or correct its name"
-    ),
-    "SecretKeyNotFound": ReasonMeaning(exit_code=1, hint="add the key to the Secret, or correct its name"),
-    "ServiceAccountNotFound": ReasonMeaning(
-        exit_code=1, hint="create it, or correct spec.backup.jobTemplate.serviceAccountName"
-    ),
-    "PodRefused": ReasonMeaning(
-        exit_code=1, hint="change the rule that refuses it, or spec.backup.jobTemplate so that it fits"
-    ),
-    "ContainerRefused": ReasonMeaning(
-        exit_code=1,
-        hint="correct spec.backup.image and spec.backup.jobTemplate so that the container may start",
-    ),
-    "VolumeNotMounted": ReasonMeaning(
-        exit_code=8, hint="look at the events of the Job's pod, and at its node"
-    ),
-    "Unschedulable": ReasonMeaning(
-        exit_code=8, hint="add room, or correct spec.backup.jobTemplate: resources, nodeSelector, tolerations"
-    ),
-    "PodNotStarted": ReasonMeaning(exit_code=8, hint="look at the events of the Job's pod, and at its node"),
-    "OutOfMemory": ReasonMeaning(exit_code=8, hint="raise spec.backup.jobTemplate.resources.limits.memory"),
-    "Evicted": ReasonMeaning(
-        exit_code=7, hint="it is tried again; if it happens often, give it requests or a priorityClassName"
-    ),
-    "NodeLost": ReasonMeaning(exit_code=7, hint="look at the node; it is tried again on another one"),
-    "PodDeleted": ReasonMeaning(
-        exit_code=7,
-        hint="was it deleted by hand, or its node drained? What a run stored, bao-backup list shows",
-    ),
-    "DeadlineExceeded": ReasonMeaning(
-        exit_code=7, hint="raise spec.backup.activeDeadlineSeconds, or look for what is slow"
-    ),
-    "GateEnded": ReasonMeaning(exit_code=7, hint="run the gate again before you upgrade"),
-    "NoResult": ReasonMeaning(exit_code=8, hint="look at the log of the Job's pod"),
-}
 
 
 #: Hints for restores: their documents have other fields, and a restore is never retried.

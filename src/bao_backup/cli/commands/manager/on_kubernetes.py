@@ -22,7 +22,6 @@ from bao_backup.adapters.kubernetes.cache.reading import (
     list_restores,
 )
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.adapters.kubernetes.job_outcome.reasons import REASONS
 from bao_backup.adapters.local.events import EventRow
 from bao_backup.cli.commands.manager.requested import RequestPrinter
 from bao_backup.cli.selection.manager import ManagerSelection
@@ -36,6 +35,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesUnreachableError,
 )
+from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.request import (
     WITH_GATE,
     RequestState,
