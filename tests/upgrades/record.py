@@ -7,9 +7,11 @@ The commit is exported, and runs against a real OpenBao. This needs the history;
 
 import json
 import shutil
+import sqlite3
 import subprocess
 import sys
 import tempfile
+from contextlib import closing
 from pathlib import Path
 
 from tests.cli.world import World, plain_environment
@@ -17,6 +19,7 @@ from tests.deploy.rendering import call_helm
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, program
 from tests.harness.process import wait_until
+from tests.harness.receivers import Hook
 from tests.project.tree import ROOT
 from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS
 
@@ -128,6 +131,8 @@ class Recording:
         if self.has("accept"):
             self.find_trouble(server, key, keys)
             self.package_chart()
+        if self.has("notify"):
+            self.leave_findings_open()
         (self.out / "list.json").write_text(self.run("list", "--output", "json", *self.config))
         shutil.copytree(world.target, self.out / "bucket")
         if (self.tree / "tests/core/run/test_releases.py").exists():
@@ -149,8 +154,33 @@ class Recording:
             finally:
                 manager.terminate()
         (self.out / "status.json").write_text(self.run("status", "--output", "json", "--state", state))
-        assert not list(state.glob("*-wal"))
-        shutil.copy(state / "state.db", self.out)
+        copy_database(state, self.out)
+
+    def leave_findings_open(self):
+        """Let a manager tell of a suspended cluster and of a broken file, and keep its state."""
+        config, state = self.world.folder / "troubled", self.world.folder / "troubled-state"
+        config.mkdir()
+        (config / "prod.json").write_text(json.dumps(self.world.document(suspend=True)))
+        (config / "broken.yaml").write_text("a: [")
+        command = ["serve", "--config", "troubled", "--state", state, "--listen", "127.0.0.1:0"]
+        with (
+            Hook() as hook,
+            subprocess.Popen(
+                [sys.executable, "-m", "bao_backup", *command, "--notify", f"ops={hook.address}"],
+                env=self.environment,
+                cwd=self.world.folder,
+                stderr=subprocess.DEVNULL,
+            ) as manager,
+        ):
+            try:
+                wait_until("both findings", lambda: len(hook.told()) >= 2, seconds=120)
+                findings = (state / "findings.jsonl").read_bytes()
+            finally:
+                manager.terminate()
+        (self.out / "troubled").mkdir()
+        (self.out / "troubled/findings.jsonl").write_bytes(findings)
+        shutil.copy(state / "notifications.json", self.out / "troubled")
+        copy_database(state, self.out / "troubled")
 
     def package_chart(self):
         """Keep the chart as Helm packages it."""
@@ -172,6 +202,14 @@ class Recording:
         for number in range(12):
             server.ask("DELETE", f"secret/old/{number}")
         self.back_up()
+
+
+def copy_database(state, folder):
+    """Copy state.db as one file: closing the last connection folds its WAL in."""
+    with closing(sqlite3.connect(state / "state.db")) as connection:
+        connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+    assert not list(state.glob("*-wal"))
+    shutil.copy(state / "state.db", folder)
 
 
 def live_in(server):

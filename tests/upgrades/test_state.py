@@ -66,7 +66,12 @@ def test_status_shows_all_and_writes_nothing(command, commit, file):
     """The older manager may be running, and must be able to start again."""
     before = file.read_bytes()
     shown = command("status", "--output", "json", config=None).json
-    assert lost(json.loads((RELEASES / commit / "status.json").read_text()), shown) == []
+    written = json.loads((RELEASES / commit / "status.json").read_text())
+    # That no manager runs is dated by the moment of asking.
+    assert {each["code"] for each in written.pop("findings", ())} <= {
+        each["code"] for each in shown["findings"]
+    }
+    assert lost(written, shown) == []
     assert file.read_bytes() == before
     with closing(Database(file, Access.READ)) as database, pytest.raises(InternalError, match="readonly"):
         database.put_complaints(("written",))

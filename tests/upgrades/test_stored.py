@@ -25,6 +25,8 @@ FORMATS = {
     "attestation 1": ("3c741f80", "bucket/*/*/*.taken-*"),
     "opened 1": ("7cf52847", "bucket/*/*/*.opened-*"),
     "pin 1": ("559745f8", "bucket/*/*/*.pinned-*"),
+    "notification ledger 1": ("3053ac73", "troubled/notifications.json"),
+    "findings.jsonl": ("3053ac73", "troubled/findings.jsonl"),
 }
 every_target = pytest.mark.parametrize("commit", having("bucket"))
 

@@ -1,0 +1,39 @@
+"""What an earlier manager found and told: today's reads it, and ends what that one began."""
+
+import json
+import shutil
+
+import msgspec
+import pytest
+from tests.cli.world import start
+from tests.harness.process import wait_until
+from tests.harness.receivers import Hook
+from tests.upgrades.releases import RELEASES, having, lost
+
+from bao_backup.core.health.published import decode_findings
+
+every_release = pytest.mark.parametrize("commit", having("troubled"))
+
+
+@every_release
+def test_findings_are_read_whole(commit):
+    """`health` of today may ask a manager that is older."""
+    text = (RELEASES / commit / "troubled/findings.jsonl").read_text()
+    written = [json.loads(line) for line in text.splitlines()]
+    assert [each["code"] for each in written] == ["DocumentsUnreadable"]
+    assert lost(written, json.loads(msgspec.json.encode(decode_findings(text)))) == []
+
+
+@every_release
+@pytest.mark.usefixtures("server")
+def test_an_open_finding_is_resolved_after_the_upgrade(world, commit):
+    """The receiver that heard of it hears of its end."""
+    state = shutil.copytree(RELEASES / commit / "troubled", world.folder / "state")
+    expected = {("resolved", "Suspended", "default/prod"), ("resolved", "DocumentsUnreadable", "")}
+    options = ("--config", str(world.config), "--state", str(state), "--listen", "127.0.0.1:0")
+    with Hook() as hook, start("serve", *options, "--notify", f"ops={hook.address}") as manager:
+        try:
+            wait_until("both ends", lambda: expected <= set(hook.told()), seconds=60)
+        finally:
+            manager.terminate()
+            manager.communicate()
