@@ -18,7 +18,7 @@ from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import of_one_slot
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import failed, succeeded
 from bao_backup.core.run.settings import RunSettings
@@ -33,6 +33,9 @@ from bao_backup.flows.catalog.unmanaged import find_after_change
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import bao_of, expiries_of_location, expiry_of_signing_key, run_keys_of, store_of
+
+#: Seconds that retention has after a signal or the deadline, to finish its batch.
+RETENTION_GRACE = 30.0
 
 
 class RunOutcome(NamedTuple):
@@ -90,7 +93,9 @@ def execute_backup(
     started = context.clock.now()
     settings = _with_key(settings, context.clock)
     flow: BackupFlow | None = None
-    try:
+
+    def take() -> tuple[CompletedBackup, Callable[[], Result]]:
+        nonlocal flow
         store = ports.store(settings, environment)
         bao = ports.bao(settings)
         signing_key, trusted = run_keys_of(settings, started)
@@ -107,6 +112,22 @@ def execute_backup(
             watch=watch,
         )
         taken = flow.take()
+
+        def finish() -> Result:
+            server = bao.lifetimes()
+            warned = replace(taken, warnings=settings.warnings + taken.warnings + server.warnings)
+            result = _finish(settings, warned, watch, store, bao, context, trusted)
+            expiries = (
+                *server.expiries,
+                *expiries_of_location(settings.target, settings.credentials, environment),
+                *expiry_of_signing_key(settings, signing_key),
+            )
+            return replace(result, expiries=earliest_first(expiries))
+
+        return taken, finish
+
+    try:
+        taken, finish = context.cancellation.wait_for(take)
     except BaoBackupError as error:
         result = failed(
             error,
@@ -119,15 +140,25 @@ def execute_backup(
             warnings=settings.warnings + (flow.warnings if flow else ()),
         )
         return RunOutcome(result, error)
-    server = bao.lifetimes()
-    taken = replace(taken, warnings=settings.warnings + taken.warnings + server.warnings)
-    result = _finish(settings, taken, watch, store, bao, context, trusted)
-    expiries = (
-        *server.expiries,
-        *expiries_of_location(settings.target, settings.credentials, environment),
-        *expiry_of_signing_key(settings, signing_key),
+    try:
+        return RunOutcome(context.cancellation.wait_for(finish, RETENTION_GRACE), None)
+    except InterruptedRunError as error:
+        return RunOutcome(_unfinished(settings, taken, error, context.clock.now()), None)
+
+
+def _unfinished(
+    settings: RunSettings, taken: CompletedBackup, error: BaoBackupError, now: datetime
+) -> Result:
+    """The result if the store stopped answering after the receipt: the backup counts."""
+    fault, receipt = f"the store did not answer after the backup: {error.why}", taken.receipt
+    return succeeded(
+        receipt,
+        started=receipt.started or now,
+        finished=receipt.finished or now,
+        tries=taken.attempts,
+        warnings=(*settings.warnings, *taken.warnings, fault),
+        retention=RetentionOutcome(kept=0, failed=(fault,)) if settings.retention else None,
     )
-    return RunOutcome(replace(result, expiries=earliest_first(expiries)), None)
 
 
 def _finish(

@@ -1,0 +1,69 @@
+"""On a share that hangs, every command for cron ends and tells its receiver, and `health` answers."""
+
+import ctypes
+import os
+from contextlib import ExitStack
+
+import click
+import pytest
+from tests.cli.world import finish, plain_environment, start
+from tests.harness.receivers import Hook
+
+from bao_backup.cli.program import COMMANDS, program
+
+pytestmark = [
+    pytest.mark.thorough,
+    pytest.mark.skipif(os.geteuid() != 0 or not os.path.exists("/dev/fuse"), reason="needs root, and FUSE"),
+]
+
+#: What a command needs besides the document.
+ARGUMENTS = {"copy": ("--into", "file:///nowhere"), "verify": ("--all",), "prune": ("--max-count", "1")}
+
+
+def runs_of_cron():
+    """The commands that tell receivers how one run ended."""
+    for name in COMMANDS:
+        options = {each.name for each in program.get_command(click.Context(program), name).params}
+        if {"notify", "target"} <= options and name != "check":  # it only shows its receivers
+            yield name
+
+
+@pytest.fixture
+def hang():
+    """Makes a folder hang, as NFS does that is mounted `hard`: nobody serves this FUSE mount."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with ExitStack() as stack:
+
+        def mount(folder):
+            device = os.open("/dev/fuse", os.O_RDWR)
+            options = f"fd={device},rootmode=40000,user_id=0,group_id=0"
+            assert libc.mount(b"none", bytes(folder), b"fuse", 0, options.encode()) == 0, ctypes.get_errno()
+            stack.callback(libc.umount2, bytes(folder), 2)  # MNT_DETACH
+            stack.callback(os.close, device)
+
+        yield mount
+
+
+@pytest.mark.usefixtures("server")
+def test_the_target_hangs(world, hang):
+    """All at once. For the backup, the state directory hangs, too."""
+    world.configure(world.document(activeDeadlineSeconds=10))
+    hang(world.target)
+    names = list(runs_of_cron())
+    assert {"backup", "scrub", "copy", "drill"} <= set(names)
+    with ExitStack() as stack:
+        hooks = {name: stack.enter_context(Hook()) for name in names}
+        config = ("--config", str(world.config))
+        running = {}
+        for name, hook in hooks.items():
+            state = (world.target if name == "backup" else world.folder) / "state"
+            arguments = (*config, *ARGUMENTS.get(name, ()), "--notify", hook.address)
+            running[name] = start(
+                name, *arguments, environment=plain_environment(BAO_BACKUP_STATE=str(state))
+            )
+        health = finish(start("health", *config, "--max-age", "1h", "--timeout", "1s"))
+        assert (health.code, health.out.startswith("UNKNOWN: DeadlineExceeded")) == (3, True), health
+        for name, process in running.items():
+            answer = finish(process)
+            assert (name, answer.code, "DeadlineExceeded" in answer.err) == (name, 7, True), answer.err
+            assert "DeadlineExceeded" in hooks[name].accepted[0].body.decode(), name
