@@ -70,6 +70,12 @@ spec:
       target:                     # with the fields of the target below; pathPrefix is the same
         bucket: bao-backups-elsewhere
         credentialsSecretRef: {name: elsewhere}
+    secondaryTargets:             # default: none; each gets a verified copy of every backup
+      - name: offsite             # required
+        schedule: ""              # default: after every backup
+        fallback: true            # default false: true takes the backup when the primary target cannot
+        retention: {keepDaily: 30, keepMonthly: 12}  # default: it keeps everything; `prune` works here, too
+        target: {bucket: bao-backups-offsite, credentialsSecretRef: {name: offsite}}
     inventoryDropPercent: 50      # default 50: warn if a mount lost more of its entries, and drop no older backup
     # How old the last backup, verification and drill may become. Default: by the schedules (docs/reference/findings.md).
     objectives: {maxAge: 26h, maxVerifyAge: 8d, maxDrillAge: 35d}

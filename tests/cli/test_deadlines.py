@@ -58,9 +58,7 @@ def test_the_target_hangs(world, hang):
         for name, hook in hooks.items():
             state = (world.target if name == "backup" else world.folder) / "state"
             arguments = (*config, *ARGUMENTS.get(name, ()), "--notify", hook.address)
-            running[name] = start(
-                name, *arguments, environment=plain_environment(BAO_BACKUP_STATE=str(state))
-            )
+            running[name] = start(name, *arguments, environment=plain_environment(STATE_DIRECTORY=str(state)))
         health = finish(start("health", *config, "--max-age", "1h", "--timeout", "1s"))
         assert (health.code, health.out.startswith("UNKNOWN: DeadlineExceeded")) == (3, True), health
         for name, process in running.items():

@@ -1460,6 +1460,647 @@ spec:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                             && !self.matches(r'^[^1-9]*$'))
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                  secondaryTargets:
+                    type: array
+                    maxItems: 4
+                    items:
+                      description: A target that gets a verified copy of each backup.
+                      type: object
+                      required:
+                      - name
+                      - target
+                      x-kubernetes-validations:
+                      - rule: '!has(self.prune) || has(self.retention)'
+                        message: 'expected retention beside it: without rules nothing is deleted'
+                        fieldPath: .prune
+                      properties:
+                        name:
+                          type: string
+                          minLength: 1
+                          description: Its name, as for --target-name.
+                          maxLength: 20
+                          x-kubernetes-validations:
+                          - rule: self == '' || self.matches(r'^(?:[a-z](?:[-a-z0-9]*[a-z0-9])?)$')
+                            message: expected a short name of lower-case letters, digits and -, as "offsite"
+                        target:
+                          description: Where copies go. They keep their keys, and so the path prefix.
+                          type: object
+                          x-kubernetes-validations:
+                          - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS',
+                              'Gcs', 'azure', 'AZURE', 'Azure']
+                            message: expected the folder, for provider file
+                            fieldPath: .path
+                          - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs',
+                              'GCS', 'Gcs', 'azure', 'AZURE', 'Azure'])
+                            message: expected a text that is not empty, and it is missing
+                            fieldPath: .bucket
+                          - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
+                            message: expected only with provider s3
+                            fieldPath: .roleArn
+                          - rule: '!has(self.s3) || self.provider in [''s3'', ''S3'']'
+                            message: expected only with provider s3
+                            fieldPath: .s3
+                          - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
+                              in [''DEEP_ARCHIVE'', ''GLACIER''])'
+                            message: 'expected a class that can be read at once: receipts, verify and restore read
+                              it'
+                            fieldPath: .storageClass
+                          - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
+                            message: expected only with provider gcs
+                            fieldPath: .gcs
+                          - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
+                              ''Gcs''])'
+                            message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
+                            fieldPath: .tags
+                          - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
+                            message: expected only with provider azure
+                            fieldPath: .azure
+                          - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass)
+                              && self.storageClass in [''Archive'', ''archive''])'
+                            message: 'expected a class that can be read at once: receipts, verify and restore read
+                              it'
+                            fieldPath: .storageClass
+                          - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'',
+                              ''File'']'
+                            message: expected only with provider file
+                            fieldPath: .path
+                          - rule: '!(has(self.requireMount) && self.requireMount) || self.provider in [''file'',
+                              ''FILE'', ''File'']'
+                            message: expected only with provider file
+                            fieldPath: .requireMount
+                          - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in
+                              [''file'', ''FILE'', ''File''])'
+                            message: 'expected none with provider file: a folder has no such option'
+                            fieldPath: .storageClass
+                          - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
+                              ''File''])'
+                            message: 'expected none with provider file: a folder has no such option'
+                            fieldPath: .tags
+                          - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
+                              ''FILE'', ''File''])'
+                            message: 'expected none with provider file: a folder has no such option'
+                            fieldPath: .metadata
+                          - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
+                            message: 'expected none with provider file: files cannot be locked; use snapshots of
+                              the volume'
+                            fieldPath: .objectLock
+                          - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
+                              ''File''])'
+                            message: 'expected none with provider file: nothing is sent'
+                            fieldPath: .proxy
+                          - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
+                              && self.s3.storageClass != '''')'
+                            message: 'expected either storageClass or s3.storageClass: they are the same'
+                            fieldPath: .storageClass
+                          - rule: '!(has(self.tags) && self.tags.size() > 0) || !(has(self.s3) && has(self.s3.tags)
+                              && self.s3.tags.size() > 0)'
+                            message: 'expected either tags or s3.tags: they are the same'
+                            fieldPath: .tags
+                          - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
+                              && !key.matches(r''(?i)^aws:''))'
+                            message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws:
+                              before them'
+                            fieldPath: .tags
+                          - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
+                              +\-.:=_/]*)$''))'
+                            message: 'expected values of letters, digits, spaces and + - . : = _ /'
+                            fieldPath: .tags
+                          - rule: '!has(self.metadata) || self.metadata.all(key, key.matches(r''^(?:[a-z][a-z0-9_]{0,127})$''))'
+                            message: expected names of lower-case letters, digits and _, that begin with a letter
+                            fieldPath: .metadata
+                          - rule: '!has(self.metadata) || self.metadata.all(key, self.metadata[key].matches(r''^(?:[!-~](?:[
+                              -~]*[!-~])?)$''))'
+                            message: expected values in ASCII, not empty and without spaces around them
+                            fieldPath: .metadata
+                          - rule: '!has(self.metadata) || self.metadata.map(key, key.size() + self.metadata[key].size()).sum()
+                              <= 2048'
+                            message: expected at most 2048 bytes in all, names and values
+                            fieldPath: .metadata
+                          properties:
+                            provider:
+                              type: string
+                              enum:
+                              - s3
+                              - gcs
+                              - azure
+                              - file
+                              - S3
+                              - GCS
+                              - Gcs
+                              - AZURE
+                              - Azure
+                              - FILE
+                              - File
+                              description: Kind of storage.
+                              default: s3
+                            endpoint:
+                              type: string
+                              maxLength: 2048
+                              description: 'URL of the service; empty: the provider''s own.'
+                              x-kubernetes-validations:
+                              - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
+                                  ]*)?\??#?)$')
+                                message: expected a URL like "https://s3.example.com", without user name, query
+                                  or fragment
+                            bucket:
+                              type: string
+                              maxLength: 255
+                              description: Bucket; with azure the container. Required unless the provider is file.
+                              x-kubernetes-validations:
+                              - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
+                                message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                            path:
+                              type: string
+                              maxLength: 4096
+                              description: Folder of a mounted volume; provider file only.
+                              x-kubernetes-validations:
+                              - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
+                                message: expected an absolute path, without ".."
+                            requireMount:
+                              type: boolean
+                              description: 'Provider file only: back up only while a disk is mounted at the path.'
+                            pathPrefix:
+                              type: string
+                              maxLength: 1024
+                              description: Before the namespace in each key.
+                              x-kubernetes-validations:
+                              - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
+                                message: expected a path of folders, none of them empty, "." or ".."
+                            credentialsSecretRef:
+                              description: Secret with the storage credentials.
+                              type: object
+                              x-kubernetes-map-type: atomic
+                              properties:
+                                name:
+                                  type: string
+                                  description: 'Name of the Secret; empty: none.'
+                                  maxLength: 253
+                                  x-kubernetes-validations:
+                                  - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
+                                    message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
+                                  default: ''
+                            partSize:
+                              x-kubernetes-int-or-string: true
+                              anyOf:
+                              - type: integer
+                              - type: string
+                              pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
+                              minimum: 5242880
+                              maximum: 5368709120
+                              description: Bytes of each part of an upload.
+                              default: 10485760
+                            concurrency:
+                              type: integer
+                              format: int32
+                              minimum: 1
+                              maximum: 10
+                              description: Number of parts that are uploaded at once.
+                              default: 3
+                            region:
+                              type: string
+                              maxLength: 64
+                              description: 'S3 only: region of the bucket.'
+                              default: us-east-1
+                            roleArn:
+                              type: string
+                              maxLength: 2048
+                              description: 'S3 only: role to assume by web identity.'
+                            usePathStyle:
+                              type: boolean
+                              description: 'S3 only: put the bucket into the path of URLs.'
+                              default: false
+                            storageClass:
+                              type: string
+                              maxLength: 64
+                              description: 'Storage class or access tier of the objects; empty: the bucket''s.'
+                              x-kubernetes-validations:
+                              - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
+                                message: expected a name such as "STANDARD_IA" or "Cool"
+                            tags:
+                              type: object
+                              maxProperties: 10
+                              additionalProperties:
+                                type: string
+                                maxLength: 256
+                              description: Tags of the objects, s3 and azure.
+                            metadata:
+                              type: object
+                              maxProperties: 32
+                              additionalProperties:
+                                type: string
+                                maxLength: 2048
+                              description: Metadata of the objects, at most 2 KiB.
+                            objectLock:
+                              description: Lock each object; the bucket has to allow locks.
+                              type: object
+                              required:
+                              - mode
+                              - days
+                              properties:
+                                mode:
+                                  type: string
+                                  enum:
+                                  - GOVERNANCE
+                                  - COMPLIANCE
+                                  - governance
+                                  - Governance
+                                  - compliance
+                                  - Compliance
+                                  description: 'COMPLIANCE: nobody can end the lock early.'
+                                days:
+                                  type: integer
+                                  format: int32
+                                  minimum: 1
+                                  maximum: 36500
+                                  description: Days, counted from the start of the upload.
+                            proxy:
+                              type: string
+                              maxLength: 2048
+                              description: 'URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run.'
+                              x-kubernetes-validations:
+                              - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
+                                message: expected a URL like "http://proxy.example.com:3128", without user name
+                                  or path
+                            maxBytesPerSecond:
+                              x-kubernetes-int-or-string: true
+                              anyOf:
+                              - type: integer
+                              - type: string
+                              pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
+                              minimum: 65536
+                              maximum: 1099511627776
+                              description: 'Average bandwidth limit of an upload. Default: no limit.'
+                            connectTimeoutSeconds:
+                              type: integer
+                              format: int32
+                              minimum: 1
+                              maximum: 300
+                              description: 'How long a connection to the store may take. Default: 5.'
+                            requestTimeoutSeconds:
+                              type: integer
+                              format: int32
+                              minimum: 5
+                              maximum: 3600
+                              description: 'How long one request may take, with a part as its body. Default: 60.'
+                            maxRetries:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 20
+                              description: 'How often a failed request is repeated. Default: 5.'
+                            retryTimeoutSeconds:
+                              type: integer
+                              format: int32
+                              minimum: 1
+                              maximum: 3600
+                              description: 'How long a failed request may be repeated. Default: 60.'
+                            insecureSkipVerify:
+                              type: boolean
+                              description: Do not verify the store's certificate.
+                            allowInsecure:
+                              type: boolean
+                              description: Accept an endpoint with http that is not on the machine itself.
+                            s3:
+                              description: Provider s3 only.
+                              type: object
+                              x-kubernetes-validations:
+                              - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
+                                message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have
+                                  to be beside each request, in whatever lists, verifies or restores, and a backup
+                                  is lost with it'
+                                fieldPath: .sse
+                              - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse
+                                  in [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'',
+                                  ''Aws:kms:dsse'']'
+                                message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
+                                fieldPath: .sse
+                              - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
+                                message: 'expected a class that can be read at once: receipts, verify and restore
+                                  read it'
+                                fieldPath: .storageClass
+                              - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
+                                  && !key.matches(r''(?i)^aws:''))'
+                                message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not
+                                  aws: before them'
+                                fieldPath: .tags
+                              - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
+                                  +\-.:=_/]*)$''))'
+                                message: 'expected values of letters, digits, spaces and + - . : = _ /'
+                                fieldPath: .tags
+                              - rule: '!(has(self.stsEndpoint) && self.stsEndpoint != '''') || self.stsEndpoint.matches(r''^https://'')'
+                                message: expected a URL with https
+                                fieldPath: .stsEndpoint
+                              properties:
+                                region:
+                                  type: string
+                                  maxLength: 64
+                                  description: 'Wins over the target''s region; empty: the default region.'
+                                usePathStyle:
+                                  type: boolean
+                                  description: Wins over the target's usePathStyle.
+                                roleArn:
+                                  type: string
+                                  maxLength: 2048
+                                  description: 'Wins over the target''s roleArn; empty: no role.'
+                                sse:
+                                  type: string
+                                  enum:
+                                  - AES256
+                                  - aws:kms
+                                  - aws:kms:dsse
+                                  - SSE-C
+                                  - aes256
+                                  - Aes256
+                                  - AWS:KMS
+                                  - Aws:kms
+                                  - AWS:KMS:DSSE
+                                  - Aws:kms:dsse
+                                  - sse-c
+                                  - Sse-c
+                                  description: Server-side encryption of the objects.
+                                kmsKeyId:
+                                  type: string
+                                  maxLength: 2048
+                                  description: The KMS key; only with sse aws:kms or aws:kms:dsse.
+                                storageClass:
+                                  type: string
+                                  maxLength: 64
+                                  description: Another name of the target's storageClass.
+                                  x-kubernetes-validations:
+                                  - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
+                                    message: expected a name such as "STANDARD_IA" or "Cool"
+                                tags:
+                                  type: object
+                                  maxProperties: 10
+                                  additionalProperties:
+                                    type: string
+                                    maxLength: 256
+                                  description: Another name of the target's tags.
+                                checksum:
+                                  type: string
+                                  enum:
+                                  - SHA256
+                                  - CRC64NVME
+                                  - sha256
+                                  - Sha256
+                                  - crc64nvme
+                                  - Crc64nvme
+                                  description: What the store compares and keeps for each part, beside the request's
+                                    signature.
+                                stsEndpoint:
+                                  type: string
+                                  maxLength: 2048
+                                  description: 'URL of the token service; empty: the store''s own, or Amazon''s.'
+                                  x-kubernetes-validations:
+                                  - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
+                                      ]*)?\??#?)$')
+                                    message: expected a URL like "https://s3.example.com", without user name, query
+                                      or fragment
+                                objectLock:
+                                  type: boolean
+                                  description: 'The bucket''s default retention locks objects: a refused delete
+                                    is expected.'
+                            gcs:
+                              description: Provider gcs only.
+                              type: object
+                              properties:
+                                project:
+                                  type: string
+                                  maxLength: 128
+                                  description: Google Cloud project.
+                                kmsKeyName:
+                                  type: string
+                                  maxLength: 2048
+                                  description: Cloud KMS key of the objects, projects/P/locations/L/keyRings/R/cryptoKeys/K.
+                            azure:
+                              description: Provider azure only.
+                              type: object
+                              required:
+                              - storageAccount
+                              x-kubernetes-validations:
+                              - rule: '!(has(self.encryptionScope) && self.encryptionScope != '''')'
+                                message: 'expected none: blocks are uploaded without naming a scope; set the container''s
+                                  default encryption scope'
+                                fieldPath: .encryptionScope
+                              properties:
+                                storageAccount:
+                                  type: string
+                                  minLength: 1
+                                  maxLength: 64
+                                  description: Name of the storage account.
+                                container:
+                                  type: string
+                                  maxLength: 255
+                                  description: 'Container; empty: the bucket''s name.'
+                                  x-kubernetes-validations:
+                                  - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
+                                    message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                                encryptionScope:
+                                  type: string
+                                  maxLength: 64
+                                  description: 'Refused: set the container''s default encryption scope.'
+                            workloadIdentity:
+                              description: The cloud's identity for the run's pod.
+                              type: object
+                              properties:
+                                serviceAccountAnnotations:
+                                  type: object
+                                  maxProperties: 64
+                                  additionalProperties:
+                                    type: string
+                                  description: Set on the run's ServiceAccount.
+                                podLabels:
+                                  type: object
+                                  maxProperties: 64
+                                  additionalProperties:
+                                    type: string
+                                  description: Set on the run's pod.
+                        schedule:
+                          type: string
+                          description: 'When to copy what is missing there; empty: after every backup.'
+                          maxLength: 256
+                          x-kubernetes-validations:
+                          - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
+                              .*)?|[^ @]+(?: +[^ ]+){4}) *)$'')'
+                            message: expected five fields (minute hour day-of-month month day-of-week), @hourly,
+                              @daily, @weekly, @monthly, @yearly, or "@every 5m"
+                          - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^ ]+
+                              +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                              +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                              +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                              +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                              +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                              *$'')'
+                            message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12
+                              or JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly,
+                              "@every 5m"
+                        fallback:
+                          type: boolean
+                          description: Take the backup when the primary target cannot. It is then trusted like that
+                            one.
+                        retention:
+                          description: 'How long it keeps backups. Default: for ever.'
+                          type: object
+                          properties:
+                            maxCount:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay
+                                for a day.'
+                            maxAge:
+                              type: string
+                              description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                              maxLength: 100
+                              x-kubernetes-validations:
+                              - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
+                                  && !self.matches(r'^[^1-9]*$'))
+                                message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                            keepHourly:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: Also keep the newest backup of each of this number of hours.
+                            keepDaily:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: Also keep the newest backup of each of this number of days.
+                            keepWeekly:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: Also keep the newest backup of each of this number of ISO weeks.
+                            keepMonthly:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: Also keep the newest backup of each of this number of months.
+                            keepYearly:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: Also keep the newest backup of each of this number of years.
+                            minKeep:
+                              type: integer
+                              format: int32
+                              minimum: 0
+                              maximum: 2147483647
+                              description: 'Number of good backups that are always kept. The newest is never dropped.
+                                Default: 1.'
+                            preUpgrade:
+                              description: Rules for backups before upgrades. Without rules, they are kept for ever.
+                              type: object
+                              properties:
+                                maxCount:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may
+                                    stay for a day.'
+                                maxAge:
+                                  type: string
+                                  description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                                  maxLength: 100
+                                  x-kubernetes-validations:
+                                  - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
+                                      && !self.matches(r'^[^1-9]*$'))
+                                    message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                                keepHourly:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: Also keep the newest backup of each of this number of hours.
+                                keepDaily:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: Also keep the newest backup of each of this number of days.
+                                keepWeekly:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: Also keep the newest backup of each of this number of ISO weeks.
+                                keepMonthly:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: Also keep the newest backup of each of this number of months.
+                                keepYearly:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: Also keep the newest backup of each of this number of years.
+                                minKeep:
+                                  type: integer
+                                  format: int32
+                                  minimum: 0
+                                  maximum: 2147483647
+                                  description: 'Number of good backups that are always kept. The newest is never
+                                    dropped. Default: 1.'
+                            countAdopted:
+                              type: boolean
+                              description: Also count backups that verify adopted; otherwise only age drops them.
+                            evidenceDays:
+                              type: integer
+                              format: int32
+                              minimum: 1
+                              maximum: 36600
+                              description: 'Days to keep the evidence of a deleted backup, for report. Default:
+                                400.'
+                        prune:
+                          description: Apply its retention by runs of their own, with other credentials of the store.
+                          type: object
+                          required:
+                          - schedule
+                          - credentialsSecretRef
+                          properties:
+                            schedule:
+                              type: string
+                              minLength: 1
+                              description: When to apply the retention, in the form of the backups' schedule.
+                              maxLength: 256
+                              x-kubernetes-validations:
+                              - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
+                                  .*)?|[^ @]+(?: +[^ ]+){4}) *)$'')'
+                                message: expected five fields (minute hour day-of-month month day-of-week), @hourly,
+                                  @daily, @weekly, @monthly, @yearly, or "@every 5m"
+                              - rule: '!self.matches(r''^[ -~]+$'') || self.matches(r''(?i)^ *(?:(?:CRON_)?TZ=[^
+                                  ]+ +)?(?:@(?:hourly|daily|midnight|weekly|monthly|yearly|annually)|@every +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+|(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*[1-5]?[0-9](?:-0*[1-5]?[0-9])?)(?:/0*[1-9][0-9]*)?))*
+                                  +(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:1?[0-9]|2[0-3])(?:-0*(?:1?[0-9]|2[0-3]))?)(?:/0*[1-9][0-9]*)?))*
+                                  +(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|0*(?:[1-9]|[12][0-9]|3[01])(?:-0*(?:[1-9]|[12][0-9]|3[01]))?)(?:/0*[1-9][0-9]*)?|\?|LW?(?:/0*[1-9][0-9]*)?))*
+                                  +(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?)(?:,(?:(?:\*|(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC)(?:-(?:0*(?:[1-9]|1[0-2])|JAN|FEB|MAR|APR|MAY|JUN|JUL|AUG|SEP|OCT|NOV|DEC))?)(?:/0*[1-9][0-9]*)?))*
+                                  +(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5])(?:,(?:(?:\*|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)(?:-(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT))?)(?:/0*[1-9][0-9]*)?|\?|0*[0-7]L|(?:0*[0-7]|SUN|MON|TUE|WED|THU|FRI|SAT)#0*[1-5]))*)
+                                  *$'')'
+                                message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month
+                                  1-12 or JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly,
+                                  @yearly, "@every 5m"
+                            credentialsSecretRef:
+                              description: Secret with credentials of the store that may delete.
+                              type: object
+                              x-kubernetes-map-type: atomic
+                              properties:
+                                name:
+                                  type: string
+                                  description: 'Name of the Secret; empty: none.'
+                                  maxLength: 253
+                                  x-kubernetes-validations:
+                                  - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
+                                    message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
+                                  default: ''
+                    description: Further targets. Each gets a verified copy of every backup.
                   scrub:
                     description: Read stored backups again, and verify them.
                     type: object

@@ -16,8 +16,9 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
+from bao_backup.core.documents.retention import RetentionSpec
 from bao_backup.core.documents.schema.checks import TextRule, check_age, check_object_name, check_schedule
 from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import (
@@ -30,15 +31,14 @@ from bao_backup.core.documents.schema.rules import (
     Same,
     only_if,
 )
+from bao_backup.core.documents.secondary import COPY, MOST_SECONDARY, PLACE, PRIMARY, SecondaryTarget, clashes
 from bao_backup.core.documents.signing import SigningSpec, TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.upkeep import CopySpec, PruneSpec, RestoreTestSpec, ScrubSpec
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule import cron
-from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
-from bao_backup.core.storage.providers import Provider
 
-_LARGEST_INT32 = 2**31 - 1
 _YEAR = 366 * 24 * 3600
 
 check_time_zone = TextRule(
@@ -47,60 +47,6 @@ check_time_zone = TextRule(
     max_length=100,
     check=cron.check_time_zone,
 )
-
-_Count = Annotated[int, Meta(ge=0, le=_LARGEST_INT32)]
-
-
-def _newest_of_each(units: str) -> Meta:
-    return Meta(description=f"Also keep the newest backup of each of this number of {units}.")
-
-
-class ClassRetention(DocumentPart, frozen=True, kw_only=True):
-    """How long one class of backups is kept. Without a rule, backups are kept for ever."""
-
-    max_count: Annotated[
-        _Count,
-        Meta(description="Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for a day."),
-    ] = 0
-    max_age: Annotated[
-        str, checked(check_age, "Drop backups older than this duration, e.g. 30d; empty: no limit.")
-    ] = ""
-    keep_hourly: Annotated[_Count, _newest_of_each("hours")] = 0
-    keep_daily: Annotated[_Count, _newest_of_each("days")] = 0
-    keep_weekly: Annotated[_Count, _newest_of_each("ISO weeks")] = 0
-    keep_monthly: Annotated[_Count, _newest_of_each("months")] = 0
-    keep_yearly: Annotated[_Count, _newest_of_each("years")] = 0
-    min_keep: Annotated[
-        _Count, Meta(description="Number of good backups that are always kept. The newest is never dropped.")
-    ] = 1
-
-    def policy_fields(self) -> dict[str, Any]:
-        """The fields of `ClassPolicy`."""
-        fields = {name: getattr(self, name) for name in ClassRetention.__struct_fields__}
-        return fields | {"max_age": parse_duration(self.max_age) if self.max_age else None}
-
-
-class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
-    """How long backups are kept."""
-
-    pre_upgrade: Annotated[
-        ClassRetention | None,
-        Meta(description="Rules for backups before upgrades. Without rules, they are kept for ever."),
-    ] = None
-    count_adopted: Annotated[
-        bool, Meta(description="Also count backups that verify adopted; otherwise only age drops them.")
-    ] = False
-    evidence_days: Annotated[
-        int, Meta(ge=1, le=36_600, description="Days to keep the evidence of a deleted backup, for report.")
-    ] = EVIDENCE_DAYS
-
-    def policy(self, time_zone: str = "UTC") -> RetentionPolicy:
-        """The policy for `plan_retention`. Days and weeks are those of `time_zone`."""
-        named = (
-            ClassPolicy(**self.pre_upgrade.policy_fields(), time_zone=time_zone) if self.pre_upgrade else None
-        )
-        fields = self.policy_fields() | {"time_zone": time_zone, "count_adopted": self.count_adopted}
-        return RetentionPolicy(pre_upgrade=named, evidence_days=self.evidence_days, **fields)
 
 
 class Objectives(DocumentPart, frozen=True, kw_only=True):
@@ -155,9 +101,7 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
                 yield f"env[{number}].name", "expected a text that is not empty"
 
 
-#: The fields that say where a target's backups are.
-_PLACE = dict.fromkeys(["provider", *(field for provider in Provider for field in provider.facts.place)])
-_SAME_FIELDS: list[Condition] = [Same(f"copy.target.{field}", f"target.{field}") for field in _PLACE]
+_SAME_FIELDS: list[Condition] = [Same(f"copy.target.{field}", f"target.{field}") for field in PLACE]
 #: Whether copies would go where the backups are. `copy` itself compares what the stores say of themselves.
 _SAME_PLACE = reduce(Condition.__and__, _SAME_FIELDS)
 
@@ -236,6 +180,13 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         Meta(description="Apply the retention by runs of their own, with other credentials of the store."),
     ] = None
     copy: Annotated[CopySpec | None, Meta(description="Copy good backups into a secondary target.")] = None
+    secondary_targets: Annotated[
+        tuple[SecondaryTarget, ...],
+        Meta(
+            max_length=MOST_SECONDARY,
+            description="Further targets. Each gets a verified copy of every backup.",
+        ),
+    ] = ()
     scrub: Annotated[ScrubSpec | None, Meta(description="Read stored backups again, and verify them.")] = None
     restore_test: Annotated[
         RestoreTestSpec | None, Meta(description="Restore backups into an isolated server, as a drill.")
@@ -275,6 +226,48 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     image: Annotated[
         str, Meta(max_length=1024, description="Image of the runs; empty: the manager's own.")
     ] = ""
+
+    def faults(self) -> Iterable[tuple[str, str]]:
+        """Also secondary targets that clash with another target."""
+        yield from super().faults()
+        yield from clashes(self.target, self.copy, self.secondary_targets)
+
+    @property
+    def secondaries(self) -> tuple[SecondaryTarget, ...]:
+        """Every target but the primary one. `copy` is the last of them."""
+        copy = self.copy
+        of_copy = (SecondaryTarget(name=COPY, target=copy.target, schedule=copy.schedule),) if copy else ()
+        return self.secondary_targets + of_copy
+
+    @property
+    def target_names(self) -> tuple[str, ...]:
+        """The names of all targets, the primary one first."""
+        return (PRIMARY, *(each.name for each in self.secondaries))
+
+    @property
+    def fallback_names(self) -> tuple[str, ...]:
+        """The targets that take a backup when the primary one cannot, in their order."""
+        return tuple(each.name for each in self.secondary_targets if each.fallback)
+
+    def at(self, name: str) -> Self:
+        """The configuration with this target as its only one, and with that target's retention and prune.
+
+        Each target is complete by itself, so whatever works on the primary target works on the result.
+        Raises ConfigurationError for an unknown name.
+        """
+        alone = replace(self, secondary_targets=(), copy=None)
+        if name == PRIMARY:
+            return alone
+        chosen = next((each for each in self.secondaries if each.name == name), None)
+        if chosen is None:
+            hint = f"name one of {', '.join(self.target_names)}"
+            raise ConfigurationError(
+                f"find the target {name[:63]}", "the document has none of this name", hint=hint
+            )
+        target = replace(chosen.target, path_prefix=self.target.path_prefix)
+        return replace(
+            alone, target=target, retention=chosen.retention, retention_policy=None, prune=chosen.prune
+        )
 
     @property
     def drills(self) -> RestoreTestSpec | None:

@@ -1,0 +1,67 @@
+"""`retention`: how long a target keeps its backups."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from msgspec import Meta
+
+from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
+from bao_backup.core.documents.schema.checks import check_age
+from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.schedule.duration import parse_duration
+
+_LARGEST_INT32 = 2**31 - 1
+_Count = Annotated[int, Meta(ge=0, le=_LARGEST_INT32)]
+
+
+def _newest_of_each(units: str) -> Meta:
+    return Meta(description=f"Also keep the newest backup of each of this number of {units}.")
+
+
+class ClassRetention(DocumentPart, frozen=True, kw_only=True):
+    """How long one class of backups is kept. Without a rule, backups are kept for ever."""
+
+    max_count: Annotated[
+        _Count,
+        Meta(description="Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for a day."),
+    ] = 0
+    max_age: Annotated[
+        str, checked(check_age, "Drop backups older than this duration, e.g. 30d; empty: no limit.")
+    ] = ""
+    keep_hourly: Annotated[_Count, _newest_of_each("hours")] = 0
+    keep_daily: Annotated[_Count, _newest_of_each("days")] = 0
+    keep_weekly: Annotated[_Count, _newest_of_each("ISO weeks")] = 0
+    keep_monthly: Annotated[_Count, _newest_of_each("months")] = 0
+    keep_yearly: Annotated[_Count, _newest_of_each("years")] = 0
+    min_keep: Annotated[
+        _Count, Meta(description="Number of good backups that are always kept. The newest is never dropped.")
+    ] = 1
+
+    def policy_fields(self) -> dict[str, Any]:
+        """The fields of `ClassPolicy`."""
+        fields = {name: getattr(self, name) for name in ClassRetention.__struct_fields__}
+        return fields | {"max_age": parse_duration(self.max_age) if self.max_age else None}
+
+
+class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
+    """How long backups are kept."""
+
+    pre_upgrade: Annotated[
+        ClassRetention | None,
+        Meta(description="Rules for backups before upgrades. Without rules, they are kept for ever."),
+    ] = None
+    count_adopted: Annotated[
+        bool, Meta(description="Also count backups that verify adopted; otherwise only age drops them.")
+    ] = False
+    evidence_days: Annotated[
+        int, Meta(ge=1, le=36_600, description="Days to keep the evidence of a deleted backup, for report.")
+    ] = EVIDENCE_DAYS
+
+    def policy(self, time_zone: str = "UTC") -> RetentionPolicy:
+        """The policy for `plan_retention`. Days and weeks are those of `time_zone`."""
+        named = (
+            ClassPolicy(**self.pre_upgrade.policy_fields(), time_zone=time_zone) if self.pre_upgrade else None
+        )
+        fields = self.policy_fields() | {"time_zone": time_zone, "count_adopted": self.count_adopted}
+        return RetentionPolicy(pre_upgrade=named, evidence_days=self.evidence_days, **fields)

@@ -1,0 +1,86 @@
+"""`spec.backup.secondaryTargets`: further targets, each with its own retention."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import Annotated, ClassVar
+
+from msgspec import Meta
+
+from bao_backup.core.documents.retention import RetentionSpec
+from bao_backup.core.documents.schema.checks import TextRule, check_schedule
+from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.rules import Given, Rule, only_if
+from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.upkeep import CopySpec, PruneSpec
+from bao_backup.core.storage.providers import Provider
+
+#: The names of `spec.backup.target` and of `spec.backup.copy`.
+PRIMARY, COPY = "primary", "copy"
+MOST_SECONDARY = 4
+#: The fields that say where a target's backups are.
+PLACE = dict.fromkeys(["provider", *(field for provider in Provider for field in provider.facts.place)])
+
+check_target_name = TextRule(
+    expected='expected a short name of lower-case letters, digits and -, as "offsite"',
+    pattern=r"[a-z](?:[-a-z0-9]*[a-z0-9])?",
+    max_length=20,
+)
+
+
+class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
+    """A target that gets a verified copy of each backup."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        only_if(
+            "prune", Given("retention"), "expected retention beside it: without rules nothing is deleted"
+        ),
+    )
+
+    name: Annotated[str, Meta(min_length=1), checked(check_target_name, "Its name, as for --target-name.")]
+    target: Annotated[
+        Target, Meta(description="Where copies go. They keep their keys, and so the path prefix.")
+    ]
+    schedule: Annotated[
+        str, checked(check_schedule, "When to copy what is missing there; empty: after every backup.")
+    ] = ""
+    fallback: Annotated[
+        bool,
+        Meta(description="Take the backup when the primary target cannot. It is then trusted like that one."),
+    ] = False
+    retention: Annotated[
+        RetentionSpec | None, Meta(description="How long it keeps backups. Default: for ever.")
+    ] = None
+    prune: Annotated[
+        PruneSpec | None,
+        Meta(description="Apply its retention by runs of their own, with other credentials of the store."),
+    ] = None
+
+
+def clashes(
+    primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
+) -> Iterator[tuple[str, str]]:
+    """The field and the expected value, for each secondary target with another's name or place."""
+    names = {PRIMARY, COPY} if copy else {PRIMARY}
+    places = [_place(each) for each in (primary, copy.target if copy else None) if each]
+    for number, each in enumerate(secondaries):
+        field = f"secondaryTargets[{number}]"
+        if not each or not each.target:  # it is wrong, which is reported already
+            continue
+        if each.name in names:
+            yield f"{field}.name", f"expected a name that no other target has: {', '.join(sorted(names))}"
+        if _place(each.target) in places:
+            yield f"{field}.target", "expected another bucket or folder than those of the other targets"
+        if primary and each.target.path_prefix.strip("/") not in {"", primary.path_prefix.strip("/")}:
+            yield (
+                f"{field}.target.pathPrefix",
+                "expected that of the backups, or none: copies keep their keys",
+            )
+        names.add(each.name or PRIMARY)
+        places.append(_place(each.target))
+
+
+def _place(target: Target) -> tuple[str, ...]:
+    parts = attrgetter("provider", "endpoint", "bucket", "path", "account")(target)
+    return tuple(str(each).rstrip("/") for each in parts)
