@@ -6,6 +6,7 @@ import os
 import socket
 import threading
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.proxies.forward_proxy import ForwardProxy
 
 from bao_backup.adapters.openbao import HttpBao
+from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, tls_context
 from bao_backup.adapters.openbao.proxy import proxy_for
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError
@@ -57,7 +59,7 @@ def test_which_variable(variables, address, from_shell, chosen, monkeypatch, tmp
 
 
 @pytest.mark.parametrize(
-    "url", ["https://a:secret@proxy", "http://a:secret@proxy:port", "http://a:secret@proxy"]
+    "url", ["ftp://a:secret@proxy", "http://a:secret@proxy:port", "http://a:secret@proxy"]
 )
 def test_unusable(url: str, monkeypatch, tmp_path) -> None:
     """An unsupported or invalid URL, and a token in plain HTTP to another machine."""
@@ -70,16 +72,52 @@ def test_unusable(url: str, monkeypatch, tmp_path) -> None:
 
 
 @pytest.mark.parametrize(("scheme", "method"), [("http", "GET"), ("https", "CONNECT")])
-def test_through_an_http_proxy(scheme: str, method: str, monkeypatch, tmp_path: Path) -> None:
+@pytest.mark.parametrize("tls", [False, True])
+def test_through_an_http_proxy(scheme: str, method: str, tls: bool, monkeypatch, tmp_path: Path) -> None:
     """Only the proxy knows the name, and the certificate is the server's."""
     authority = Authority(tmp_path / "ca")
     context = authority.server_context("bao", ("bao.test",)) if scheme == "https" else None
-    with ScriptedServer(ACTIVE, context) as server, ForwardProxy(server.url) as proxy:
+    of_proxy = authority.server_context("proxy") if tls else None
+    with ScriptedServer(ACTIVE, context) as server, ForwardProxy(server.url, of_proxy) as proxy:
         monkeypatch.setenv("VAULT_PROXY_ADDR", proxy.url)
         address = f"{scheme}://bao.test:8200/below"
         settings = settings_for(address, folder=tmp_path, ca_file=str(authority.ca_file))
         assert HttpBao(settings).find_leader().address == address
     assert proxy.asked == [(method, "bao.test:8200")]
+
+
+def test_much_data_through_two_layers_of_tls(monkeypatch, tmp_path):
+    """It arrives whole in both directions."""
+    authority, data = Authority(tmp_path / "ca"), os.urandom(8 << 20)
+    with (
+        HttpServer(
+            lambda asked: HttpResponse(200, asked.body), context=authority.server_context("bao")
+        ) as server,
+        ForwardProxy(server.url, authority.server_context("proxy")) as proxy,
+    ):
+        monkeypatch.setenv("BAO_PROXY_ADDR", proxy.url)
+        settings = settings_for(server.url, folder=tmp_path, ca_file=str(authority.ca_file))
+        settings = replace(settings, connect_seconds=60)
+        with closing(
+            ServerConnection(ServerAddress(parse_address(server.url)), settings, tls_context(settings))
+        ) as link:
+            link.connect()
+            link.request("POST", "/", data)
+            assert link.getresponse().read() == data
+    assert len(proxy.asked) == 1
+
+
+def test_a_proxy_that_is_not_trusted(monkeypatch, tmp_path):
+    """It gets no password, even if the server's certificate is not verified."""
+    with HttpServer(
+        lambda _: HttpResponse(), context=Authority(tmp_path / "ca").server_context("proxy")
+    ) as proxy:
+        monkeypatch.setenv("BAO_PROXY_ADDR", proxy.url.replace("//", "//me:secret@"))
+        with pytest.raises(LeaderError, match="of BAO_PROXY_ADDR has a certificate that does not verify"):
+            HttpBao(
+                replace(settings_for("https://bao.test", folder=tmp_path), skip_verify=True)
+            ).find_leader()
+    assert not proxy.requests
 
 
 def test_a_proxy_that_refuses(monkeypatch, tmp_path: Path) -> None:
@@ -131,3 +169,19 @@ def test_through_socks(socks, monkeypatch, tmp_path: Path) -> None:
         b"\x05\x01\x00\x03\x08bao.test\x20\x08",
     ]
     assert received[3].startswith(b"GET /v1/sys/health ")
+
+
+def test_a_socks_proxy_that_speaks_something_else(monkeypatch, tmp_path):
+    """The error names it, without the password."""
+
+    def serve():
+        with listener.accept()[0] as client:
+            client.recv(4096)
+            client.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        monkeypatch.setenv("BAO_PROXY_ADDR", f"socks5://me:secret@127.0.0.1:{listener.getsockname()[1]}")
+        with pytest.raises(LeaderError, match=r"of BAO_PROXY_ADDR refuses .*SOCKS5") as caught:
+            HttpBao(settings_for("http://bao.test:8200", folder=tmp_path)).find_leader()
+    assert "secret" not in caught.value.message

@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bao_backup.adapters.openbao.proxy import connect_through, proxy_for
-from bao_backup.core.decoding import decode_text
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
@@ -22,6 +21,7 @@ from bao_backup.net.client import AnswerTooLargeError
 from bao_backup.net.proxy import SERVER_VARIABLES, Proxy, ProxyError
 from bao_backup.net.timed_response import TimedResponse
 from bao_backup.net.tls import with_our_rules
+from bao_backup.user_input import LIST, read_bytes, read_text
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.
 _CERTIFICATE_FAULTS = {
@@ -148,7 +148,8 @@ class ServerConnection(http.client.HTTPConnection):
         self._forwarder = None
         proxy = proxy_for(self.place.endpoint, self.settings)
         reached = self._reach_directly() if proxy is None else self._reach_through(proxy)
-        reached.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if reached.family != socket.AF_UNIX:
+            reached.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return reached
 
     def _reach_directly(self) -> socket.socket:
@@ -156,7 +157,9 @@ class ServerConnection(http.client.HTTPConnection):
 
     def _reach_through(self, proxy: Proxy) -> socket.socket:
         try:
-            reached = connect_through(proxy, self.place.endpoint, self.settings.connect_seconds)
+            reached = connect_through(
+                proxy, self.place.endpoint, self.settings.connect_seconds, self._trust_proxy
+            )
         except ProxyError:
             if proxy.source not in SERVER_VARIABLES:  # the general ones are often set for the store only
                 with suppress(OSError, UnicodeError):  # the proxy's error is the one to report
@@ -164,6 +167,12 @@ class ServerConnection(http.client.HTTPConnection):
             raise
         self._forwarder = None if proxy.socks or self.place.endpoint.tls else proxy
         return reached
+
+    def _trust_proxy(self) -> ssl.SSLContext:
+        """The server's CAs and the system's. Never unverified: the proxy may get a password."""
+        context = trust(self.settings.connection.ca_file)
+        context.load_default_certs()
+        return context
 
     def _untrusted(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
         why = _CERTIFICATE_FAULTS.get(error.verify_code, error.verify_message)
@@ -219,6 +228,11 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
     if not certificate:
         return context
     doing = f"read the client certificate {certificate} and its key {key}"
+    for file in (Path(certificate), Path(key or certificate)):
+        if (
+            os.path.exists(file) and not file.is_fifo()
+        ):  # OpenSSL has no limit, and a pipe can be read only once
+            read_bytes(file, doing)
     try:
         # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
         context.load_cert_chain(certificate, key, password="")
@@ -237,23 +251,23 @@ def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
 
     Raises ConfigurationError when the file cannot be read or holds no certificate.
     """
+    doing = f"read the CA file {ca_file}"
     try:
-        if ca_file and Path(ca_file).is_dir():  # as BAO_CAPATH names one
-            context = _trust_files(sorted(file for file in Path(ca_file).iterdir() if file.is_file()))
-        else:
-            try:
-                context = ssl.create_default_context(cafile=ca_file or None)
-            except ssl.SSLError:  # OpenSSL reads more kinds of PEM from a file, but no UTF-16
-                context = _trust_files([Path(ca_file)])
+        context = _trust_files(Path(ca_file), doing) if ca_file else ssl.create_default_context()
     except ssl.SSLError as error:
-        raise ConfigurationError(f"read the CA file {ca_file}", "it holds no PEM certificate") from error
+        raise ConfigurationError(doing, "it holds no PEM certificate") from error
     except OSError as error:
-        raise ConfigurationError(f"read the CA file {ca_file}", explain(error, 0)) from error
+        raise ConfigurationError(doing, explain(error, 0)) from error
     return with_our_rules(context, unverified=unverified)
 
 
-def _trust_files(files: list[Path]) -> ssl.SSLContext:
-    texts = (decode_text(file.read_bytes(), "ignore").encode("ascii", "ignore").decode() for file in files)
+def _trust_files(path: Path, doing: str) -> ssl.SSLContext:
+    """`path` is a file, a pipe, or a folder as BAO_CAPATH names one."""
+    files = sorted(file for file in path.iterdir() if file.is_file()) if path.is_dir() else [path]
+    texts = [read_text(file, doing, limit=LIST).encode("ascii", "ignore").decode() for file in files]
+    if path.is_file():
+        with suppress(ssl.SSLError):  # OpenSSL reads more kinds of PEM from a file, but no UTF-16
+            return ssl.create_default_context(cafile=path)
     return ssl.create_default_context(cadata="\n".join(["", *texts, ""]))
 
 

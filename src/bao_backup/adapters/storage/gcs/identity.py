@@ -124,8 +124,9 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
         text = read_text(file, f"{doing} with {name.removesuffix(',')}")
     if text:
         return _of_file(text, name, environment, doing)
-    host = environment.get("GCE_METADATA_HOST", "").strip() or METADATA_HOST
-    split_endpoint(f"http://{host}", "GCE_METADATA_HOST")
+    name = "GCE_METADATA_HOST" if environment.get("GCE_METADATA_HOST") else "GCE_METADATA_ROOT"
+    host = environment.get(name, "").strip() or METADATA_HOST
+    split_endpoint(f"http://{host}", name)
     return Machine(f"http://{host}")
 
 

@@ -114,7 +114,8 @@ def instance_service(environment: Mapping[str, str]) -> str:
         split_endpoint(url, name)
         return url.rstrip("/")
     mode = environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "").strip().lower()
-    return INSTANCE_SERVICE_IPV6 if mode == "ipv6" else INSTANCE_SERVICE
+    older = not mode and environment.get("AWS_IMDS_USE_IPV6", "").strip().lower() == "true"
+    return INSTANCE_SERVICE_IPV6 if mode == "ipv6" or older else INSTANCE_SERVICE
 
 
 def _is_amazon(endpoint: str) -> bool:
