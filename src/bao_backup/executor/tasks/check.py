@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
@@ -11,6 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
+from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.check.report import result_of as result_of_report
 from bao_backup.core.check.storage import StoreExpectations
@@ -47,6 +48,8 @@ class PreparedCheck(NamedTuple):
     copies: BackupLocation | None = None
     #: Whether drills run on this machine. A check's Job knows of none: theirs have other rights.
     drills: bool = False
+    #: The keys that the document trusts.
+    trusted: Sequence[PublicKey] = ()
 
     def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """The flow of the check. Nothing is sent yet.
@@ -61,6 +64,7 @@ class PreparedCheck(NamedTuple):
             connect=None if bao is None else lambda: connect(bao),
             open_store=lambda: store_of_location(probed, environment),
             context=context,
+            trusted=self.trusted,
             open_copies=None if copies is None else lambda: store_of_location(copies, environment),
             try_isolation=_try_isolation if self.drills else None,
         )
@@ -79,7 +83,8 @@ def prepare_check(
 
     Raises ConfigurationError if the backups of these runs would not count.
     """
-    expiries = () if run is None else expiry_of_signing_key(run, run_keys_of(run, SystemClock().now())[0])
+    signing_key, trusted = (None, ()) if run is None else run_keys_of(run, SystemClock().now())
+    expiries = () if run is None else expiry_of_signing_key(run, signing_key)
     target = location.target
     sse = target.s3.sse if target.s3 else None
     order = CheckOrder(
@@ -99,7 +104,7 @@ def prepare_check(
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
     )
-    return PreparedCheck(order, location, bao, run.copies if run else None, bool(run and run.drills))
+    return PreparedCheck(order, location, bao, run.copies if run else None, bool(run and run.drills), trusted)
 
 
 class Checked(NamedTuple):

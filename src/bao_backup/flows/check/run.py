@@ -5,8 +5,9 @@ It stores no snapshot, and removes its probes and its token.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
+from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.check.report import (
     CheckLine,
     CheckReport,
@@ -18,10 +19,12 @@ from bao_backup.core.check.report import (
 )
 from bao_backup.core.check.storage import StoreExpectations
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.expiry import Expiry, earliest_first
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.values import Value
+from bao_backup.flows.catalog.unmanaged import find_unmanaged
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.check.server import ServerCheck
 from bao_backup.flows.check.storage import StoreCheck
@@ -58,6 +61,7 @@ class CheckFlow:
         open_copies: the same for the second target, which copies go to. None: there is none.
         context: the context of the run.
         try_isolation: isolates as a drill does. Raises BaoBackupError. None: no drill runs here.
+        trusted: the keys that the document trusts.
     """
 
     def __init__(
@@ -69,11 +73,13 @@ class CheckFlow:
         context: RunContext,
         open_copies: Callable[[], Store] | None = None,
         try_isolation: Callable[[], None] | None = None,
+        trusted: Sequence[PublicKey] = (),
     ) -> None:
         self._order = order
         self._context = context
         self._open_copies = open_copies
         self._try_isolation = try_isolation
+        self._trusted = trusted
         self._lines = CheckLines(context.cancellation)
         self._server = ServerCheck(
             self._lines,
@@ -96,12 +102,28 @@ class CheckFlow:
         """Try everything. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""
         self._server.run()
         self._store.run()
+        self._look_for_unmanaged()
         if self._open_copies is not None:
             self._lines.add(self._try_copies(self._open_copies))
         if self._try_isolation is not None:
             self._lines.add(_judge_isolation(self._try_isolation))
         self._lines.add(self._next_slot())
         return self.report
+
+    def _look_for_unmanaged(self) -> None:
+        """Warn of backups that a change of the document left behind. Without any, there is no line."""
+        if self._store.listed is None:
+            return
+        self._context.cancellation.raise_if_cancelled()
+        (store, backups), prefix = self._store.listed, self._order.expected.prefix
+        try:
+            found = find_unmanaged(store, prefix, backups, self._server.cluster_id, self._trusted)
+        except StorageError as error:
+            self._lines.skip(("unmanaged",), f"earlier backups were not looked at: {error.why}")
+            return
+        if found:
+            words, remedies = ("; ".join(texts) for texts in zip(*found, strict=True))
+            self._lines.add(warned("unmanaged", words, remedies))
 
     def _try_copies(self, open_store: Callable[[], Store]) -> CheckLine:
         """Try the second target as the first one. It keeps its copies by rules of its own."""

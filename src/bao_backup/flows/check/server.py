@@ -68,6 +68,8 @@ class ServerCheck:
         self._context = context
         #: When its certificates and its token end, after `run`.
         self.expiries: tuple[Expiry, ...] = ()
+        #: The id of its cluster, after `run`. Empty: unknown.
+        self.cluster_id = ""
 
     def run(self) -> None:
         """Add all of its lines. Raises InterruptedRunError."""
@@ -89,6 +91,7 @@ class ServerCheck:
             self._lines.skip(NAMES[1:], "needs the leader")
             return
         ((bao, leader),) = found
+        self.cluster_id = leader.cluster_id
         self._lines.attempt("serverClock", lambda: self._compare_clocks(bao, leader))
         self._try_login(bao, leader)
         self.expiries = bao.lifetimes().expiries

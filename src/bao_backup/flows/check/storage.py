@@ -8,6 +8,7 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.check.report import (
     DEAD_AFTER,
@@ -78,6 +79,8 @@ class StoreCheck:
         self._sent: list[str] = []
         self._streamed: Stored | None = None
         self._written: tuple[datetime, datetime] | None = None
+        #: The store and the cluster's backups in it, after `run`. None: they were not listed.
+        self.listed: tuple[Store, tuple[StoredBackup, ...]] | None = None
 
     def run(self) -> None:
         """Add all of its lines. Raises InterruptedRunError, after the probes are gone."""
@@ -189,6 +192,7 @@ class StoreCheck:
                 f"list {store.location}/{prefix}", why, hint="use a store that lists new objects at once"
             )
         backups = catalogue(found, prefix)
+        self.listed = store, backups
         if self._expected.earlier and not backups:
             raise missing(store, prefix, self._expected.earlier)
         largest = max((backup.size for backup in backups), default=0)
