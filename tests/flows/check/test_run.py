@@ -450,7 +450,10 @@ def test_two_clusters_that_share_the_folder() -> None:
     site = Checked()
     site.run(key=BACKUP)
     rewrite(site, BACKUP, cluster=ClusterIdentity(namespace="default", name="prod", id="another"))
-    (line,) = (line for line in site.report().lines if line.name == "list")
+    lines = {line.name: line for line in site.check_flow().run().lines}
+    assert "1 earlier backup of another cluster (another)" in lines.pop("unmanaged").words
+    assert tuple(lines) == ALL
+    line = lines["list"]
     assert line.state is P
     assert "another" in line.remedy
     assert "share this folder" in line.remedy

@@ -1,0 +1,141 @@
+"""After a document changes, `check`, the next run and the watchdog say what became of earlier backups."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from msgspec.structs import replace
+from tests.core.reconcile.backup.world import HOUR, World
+from tests.flows.backup.test_signatures import make_key
+
+from bao_backup.core.documents.signing import SIGNING_KEY
+
+pytestmark = pytest.mark.usefixtures("server")
+
+
+@pytest.fixture
+def back_up(command, time_machine):
+    """Makes a backup at a later second, and returns its warnings."""
+    time_machine.move_to(datetime.now(UTC) - timedelta(hours=1))
+
+    def run():
+        time_machine.shift(2)
+        answer = command("backup")
+        assert answer.code == 0, answer.err
+        return [line for line in answer.err.splitlines() if "warning" in line]
+
+    return run
+
+
+def unmanaged(command):
+    """The line of `check`, as one text. Empty without it."""
+    lines = [each for each in command("check", "-o", "json").json["lines"] if each["name"] == "unmanaged"]
+    assert {each["state"] for each in lines} <= {"Warning"}
+    return "".join(f"{each['words']}; {each['remedy']}" for each in lines)
+
+
+def signing(world, *names):
+    """The fields to sign with the first of these keys, and to trust them all."""
+    for name in names:
+        if not (folder := world.folder / "secrets" / name).exists():
+            folder.mkdir()
+            (folder / "public").write_text(make_key(folder, SIGNING_KEY)[1].splitlines()[1])
+    trusted = [{"publicKey": (world.folder / "secrets" / name / "public").read_text()} for name in names]
+    return {"signing": {"secretRef": {"name": names[0]}}, "trustedKeys": trusted}
+
+
+def change(world, server, what):
+    """The changed document."""
+    document = world.document("new" if what == "name" else "prod", **signing(world, "old"))
+    backup = document["spec"]["backup"]
+    if what == "namespace":
+        document["metadata"]["namespace"] = "team"
+    elif what == "pathPrefix":
+        backup["target"]["pathPrefix"] = "site/b"
+    elif what == "cluster":
+        server.cluster.id = "another"
+    elif what == "key":
+        backup |= signing(world, "new")
+    elif what == "added key":
+        backup |= signing(world, "new", "old")
+    elif what == "schedule":
+        backup["schedule"] = "@weekly"
+    return document
+
+
+@pytest.mark.parametrize(
+    ("what", "said"),
+    [
+        ("name", "2 backups as default/prod.*--retired default/prod"),
+        ("namespace", "2 backups as default/prod.*--retired default/prod"),
+        ("pathPrefix", "2 backups as default/prod.*prune"),
+        ("cluster", "2 earlier backups of another cluster.*prune --cluster-id"),
+        ("key", "trustedKeys signed 2 earlier backups.*former public key"),
+        ("added key", ""),
+        ("schedule", ""),
+    ],
+)
+def test_check_and_the_next_run_say_it(command, world, server, back_up, what, said):
+    """With the count and the remedy. Later runs are quiet, `check` is not, and nothing is deleted."""
+    world.configure(world.document(**signing(world, "old")))
+    assert (back_up(), back_up(), unmanaged(command)) == ([], [], "")
+    before = world.files()
+    world.configure(change(world, server, what))
+    told = [unmanaged(command), "".join(back_up())]
+    assert back_up() == []
+    told.append(unmanaged(command))
+    assert all(re.search(said, each) if said else not each for each in told), told
+    assert before < world.files()
+
+
+def test_a_key_that_is_dropped_after_a_rotation(world, back_up):
+    """The newest backup still counts then."""
+    for names in (["old"], ["new", "old"]):
+        world.configure(world.document(**signing(world, *names)))
+        assert back_up() == []
+    world.configure(world.document(**signing(world, "new")))
+    assert "signed 1 earlier backup:" in "".join(back_up())
+
+
+def test_the_backups_of_another_server_are_not_left_behind(command, world, server, back_up):
+    """Clusters share a bucket."""
+    back_up()
+    server.cluster.id = "another"
+    world.configure(world.document("new"))
+    assert (unmanaged(command), back_up()) == ("", [])
+
+
+def test_the_watchdog_retires_a_name_only_by_its_own_option(command, world, back_up, time_machine):
+    """The backups stay readable, and the new name is still watched."""
+
+    def health(*more):
+        return command("health", "--target", f"file://{world.target}", "--max-age", "10m", *more, config=None)
+
+    back_up()
+    time_machine.shift(timedelta(minutes=20))
+    assert "it has 1 backup; if it was renamed or shut down, --retired default/prod" in health().out
+    world.configure(world.document("new"))
+    back_up()
+    assert (health().code, "same server as default/new" in health().out) == (2, True)
+    assert [health("--retired", name).code for name in ("prod", "default/prod", "team/prod")] == [0, 0, 2]
+    assert health("--retired", "prod", "--retired", "new").code == 3
+    assert command("verify", "latest", "--target", f"file://{world.target}", "--cluster", "prod", config=None).code == 0
+    time_machine.shift(timedelta(minutes=20))
+    assert health("--retired", "prod").code == 2
+
+
+@pytest.mark.parametrize(("locations", "events"), [("aab", 1), ("abb", 1), ("aaa", 0)])
+def test_a_manager_says_once_that_the_store_changed(locations, events):
+    """No run can know the former one."""
+    manager = World()
+    manager.settle()
+    for location in locations:
+        manager.until(manager.now.replace(minute=0) + HOUR)
+        manager.finish()
+        run = manager.runs[manager.names[-1]]
+        manager.runs[run.name] = replace(run, result=replace(run.result, location=f"s3://{location}", stored=7))
+        manager.settle()
+    told = manager.told("BackupsLeftBehind")
+    assert ["7 backups in s3://a/" in each for each in told] == [True] * events

@@ -1,0 +1,89 @@
+"""`maxVerifyAge` and `maxDrillAge` count what was really done, and a scrub reads what they need."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+from tests.core.catalog.test_scrub import NOW, backup
+from tests.core.health.test_cluster import codes
+from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World
+
+from bao_backup.core.catalog.scrub import NOTHING_READ, ReadingGoal, ScrubPolicy, plan_scrub
+from bao_backup.core.documents.status import UpkeepStatus
+from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.run.outcome import Outcome, Result
+
+OBJECTIVES = {"maxAge": "900d", "maxVerifyAge": "8d"}
+
+
+def scrub_daily(world, days, reason="BackupsVerified", **result):
+    """Let a scrub pass on each of these days."""
+    for day in days:
+        world.until(MIDNIGHT + day * DAY)
+        (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
+        times = {"started": world.now, "finished": world.now}
+        passed = Result(outcome=Outcome.SUCCEEDED, reason=reason, message="", exit_code=0, **times, **result)
+        world.checks[name] = Run(name=name, state=RunState.FINISHED, result=passed)
+        world.settle()
+
+
+@pytest.mark.parametrize("result", [{"last_verified": MIDNIGHT}, {"reason": NOTHING_READ}], ids=str)
+def test_scrubs_that_read_nothing_meet_no_objective(result):
+    """Whether a backup was read long ago, or there is none to read."""
+    world = World(schedule="@yearly", scrub={"schedule": "@daily"}, objectives=OBJECTIVES)
+    world.settle()
+    scrub_daily(world, range(1, 8), **result)
+    assert codes(world) == []
+    scrub_daily(world, [8], **result)
+    assert codes(world) == ["ScrubOverdue"]
+    scrub_daily(world, [9], last_verified=MIDNIGHT + 9 * DAY)
+    assert codes(world) == []
+
+
+def test_the_status_of_an_earlier_release_raises_no_alarm():
+    """It has only the end of the last scrub."""
+    world = World(schedule="@yearly", scrub={"schedule": "@yearly"}, objectives=OBJECTIVES)
+    world.status = replace(world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=UpkeepStatus(last_success_time=MIDNIGHT))
+    assert (codes(world, MIDNIGHT + 7 * DAY), codes(world, MIDNIGHT + 8 * DAY)) == ([], ["ScrubOverdue"])
+
+
+@pytest.mark.parametrize("ahead", [0, 99])
+def test_a_backup_reports_the_checks_of_others(ahead):
+    """Such as `verify: Full`, or a drill from cron. A time in the future counts as now."""
+    world = World(schedule="0 0 * * 0", objectives=OBJECTIVES | {"maxDrillAge": "8d"})
+    world.until(MIDNIGHT + 7 * DAY)
+    world.finish()
+    name, time = world.names[-1], world.now + ahead * DAY
+    world.runs[name] = replace(world.runs[name], result=replace(world.runs[name].result, last_verified=time, last_drilled=time))
+    world.settle()
+    assert codes(world, MIDNIGHT + 14 * DAY) == []
+    assert codes(world, MIDNIGHT + 16 * DAY) == ["ScrubOverdue", "DrillOverdue"]
+
+
+@pytest.mark.parametrize(
+    ("age", "after_next", "needed"),
+    [(None, 2, True), (1, None, True), (1, 2, False), (4, 0.1, True), (1, 7, True), (0, 14, True)],
+)
+def test_when_a_scrub_must_read(age, after_next, needed):
+    """In days: the age of the last reading, and the time until the second scrub from now."""
+    last = None if age is None else NOW - age * DAY
+    slot = None if after_next is None else NOW + after_next * DAY
+    assert ReadingGoal(max_age=8 * DAY).needs_reading(last, NOW, slot) == needed
+
+
+@pytest.mark.parametrize(
+    ("stored", "read"),
+    [
+        ([backup(1), backup(2), backup(3)], [1]),
+        ([backup(1, 0), backup(2), backup(3, 2)], [2]),
+        ([backup(4, 0), backup(5, 3), backup(6, 2)], [5]),
+        ([backup(1), backup(40)], [40]),
+        ([backup(1, proven=False), replace(backup(2), archived=True), backup(3)], [3]),
+        ([backup(1), backup(40, proven=False, damaged=True)], [1, 40]),
+        ([], []),
+    ],
+)
+def test_which_backup_it_reads(stored, read):
+    """One that is due; else the newest unread one; else the one that is longest unread. By age in days."""
+    plan = plan_scrub(stored, ScrubPolicy(), NOW + HOUR, at_least_one=True)
+    assert [(NOW - each.taken).days for each in plan.chosen] == read
