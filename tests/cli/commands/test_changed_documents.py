@@ -121,7 +121,12 @@ def test_the_watchdog_retires_a_name_only_by_its_own_option(command, world, back
     assert (health().code, "same server as default/new" in health().out) == (2, True)
     assert [health("--retired", name).code for name in ("prod", "default/prod", "team/prod")] == [0, 0, 2]
     assert health("--retired", "prod", "--retired", "new").code == 3
-    assert command("verify", "latest", "--target", f"file://{world.target}", "--cluster", "prod", config=None).code == 0
+    assert (
+        command(
+            "verify", "latest", "--target", f"file://{world.target}", "--cluster", "prod", config=None
+        ).code
+        == 0
+    )
     time_machine.shift(timedelta(minutes=20))
     assert health("--retired", "prod").code == 2
 
@@ -135,7 +140,9 @@ def test_a_manager_says_once_that_the_store_changed(locations, events):
         manager.until(manager.now.replace(minute=0) + HOUR)
         manager.finish()
         run = manager.runs[manager.names[-1]]
-        manager.runs[run.name] = replace(run, result=replace(run.result, location=f"s3://{location}", stored=7))
+        manager.runs[run.name] = replace(
+            run, result=replace(run.result, location=f"s3://{location}", stored=7)
+        )
         manager.settle()
     told = manager.told("BackupsLeftBehind")
     assert ["7 backups in s3://a/" in each for each in told] == [True] * events

@@ -43,7 +43,9 @@ def test_scrubs_that_read_nothing_meet_no_objective(result):
 def test_the_status_of_an_earlier_release_raises_no_alarm():
     """It has only the end of the last scrub."""
     world = World(schedule="@yearly", scrub={"schedule": "@yearly"}, objectives=OBJECTIVES)
-    world.status = replace(world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=UpkeepStatus(last_success_time=MIDNIGHT))
+    world.status = replace(
+        world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=UpkeepStatus(last_success_time=MIDNIGHT)
+    )
     assert (codes(world, MIDNIGHT + 7 * DAY), codes(world, MIDNIGHT + 8 * DAY)) == ([], ["ScrubOverdue"])
 
 
@@ -54,7 +56,9 @@ def test_a_backup_reports_the_checks_of_others(ahead):
     world.until(MIDNIGHT + 7 * DAY)
     world.finish()
     name, time = world.names[-1], world.now + ahead * DAY
-    world.runs[name] = replace(world.runs[name], result=replace(world.runs[name].result, last_verified=time, last_drilled=time))
+    world.runs[name] = replace(
+        world.runs[name], result=replace(world.runs[name].result, last_verified=time, last_drilled=time)
+    )
     world.settle()
     assert codes(world, MIDNIGHT + 14 * DAY) == []
     assert codes(world, MIDNIGHT + 16 * DAY) == ["ScrubOverdue", "DrillOverdue"]
