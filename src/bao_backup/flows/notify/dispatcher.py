@@ -19,7 +19,7 @@ from bao_backup.core.health.finding import Code, Finding, Severity, found, worst
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.roster import Roster, follow, removals
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
-from bao_backup.core.notify.message import Kind, Message, State
+from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
 from bao_backup.core.notify.receivers import receivers_for, unknown_receivers
 from bao_backup.core.notify.summary import period_start, summary_of
@@ -112,6 +112,8 @@ class Dispatcher:
                     self._start(
                         channel, message_of(self._ledger.entries, name, notices, self._source, fleet.at)
                     )
+                elif not notices and (trial := self._trial(name, channel, fleet.at)):
+                    self._start(channel, trial)
                 elif channel.notifier.role.summary and alive and fleet.clusters:
                     self._sum_up(name, channel, fleet, current, told)
         removed = worst_first(
@@ -162,9 +164,20 @@ class Dispatcher:
             member = self._ledger.roster.get(key.cluster)
             return None if member is not None and not member.announced else State.REMOVED
         channel = self._channels.get(key.subject) if key.code == Code.RECEIVER_FAILING else None
-        # With a new URL, a receiver's failures count from zero.
-        untried = channel is not None and not channel.history and (channel.busy or channel.failures)
-        return None if untried else State.RESOLVED
+        # After a restart, or with a new URL, failures count from zero: only an accepted message is evidence.
+        tried = channel is None or channel.history or channel.notifier.role.watches not in {"", "backup"}
+        return State.RESOLVED if tried else None
+
+    def _trial(self, name: str, channel: _Channel, now: datetime) -> Message | None:
+        """For a receiver that others believe to fail, the end of that finding: it is true if it arrives."""
+        key = Key("", Code.RECEIVER_FAILING, name)
+        entries = (own[key] for own in self._ledger.entries.values() if key in own)
+        entry = next((each for each in entries if not each.ended), None)
+        if entry is None or (channel.history and not channel.failures):
+            return None
+        notice = Notice(state=State.RESOLVED, severity=entry.severity, since=entry.since, **key._asdict())
+        own = self._ledger.entries.get(name, {}) | {key: replace(entry, ended=notice.state)}
+        return message_of({name: own}, name, (notice,), self._source, now)
 
     def _sync(self) -> None:
         if self._ledger.trouble is None or self._clock.monotonic() - self._synced >= RETRY_STORE:
@@ -235,7 +248,10 @@ class Dispatcher:
         channel.history = with_sent(channel.history, message.notices, self._clock.monotonic())
         channel.last_kind = message.kind
         if message.kind is Kind.FINDINGS:
-            self._ledger.entries = delivered(self._ledger.entries, name, message.notices, message.time)
+            own = self._ledger.entries.get(name, {})
+            listed = [each for each in message.notices if (each.cluster, each.code, each.subject) in own]
+            if listed:
+                self._ledger.entries = delivered(self._ledger.entries, name, listed, message.time)
             self._log(f"told {name}: {message.title.removeprefix('bao-backup: ')}", None)
 
     def _note(self, name: str, message: Message, error: BaoBackupError | None) -> None:

@@ -1,0 +1,137 @@
+"""Random faults, repairs, edits, crashes and dead receivers: beliefs follow the truth, and never lead it."""
+
+from __future__ import annotations
+
+import os
+import random
+
+import pytest
+from tests.core.reconcile.backup.world import MINUTE, SECOND
+from tests.flows.notify.model import FAULTS, WITHIN, Scene
+
+#: Set MODEL_SEEDS to search further.
+SEEDS = range(int(os.environ.get("MODEL_SEEDS", "10")))
+STEPS = 50
+#: The time to the next event, and the length of its ticks.
+PAUSES = [(SECOND, SECOND), (80 * SECOND, 20 * SECOND), (4 * MINUTE,), *[(WITHIN + MINUTE,)] * 3]
+
+
+def happen(scene, chance):
+    """One event. Returns its name. Repairs are likelier than faults, or nothing would ever work."""
+    cluster, roll = chance.choice(scene.clusters), chance.random()
+    broken = [name for name, each in scene.receivers.items() if each.fault]
+    if chance.random() < (0.35 if broken else 0.1):
+        receiver = scene.receivers[name := chance.choice(broken or list(scene.receivers))]
+        receiver.fault = "" if broken else chance.choice(("dead", "mute"))
+        receiver.changed = scene.now
+        return f"{name} is {receiver.fault or 'back'}"
+    if roll < 0.7:
+        repair = cluster.faults and chance.random() < 0.5
+        cluster.switch(fault := chance.choice(sorted(cluster.faults) if repair else FAULTS))
+        return f"{cluster.name}: {fault} is {fault in cluster.faults}"
+    if roll < 0.76:
+        cluster.world.trigger = str(scene.moment)
+        return f"{cluster.name}: a request"
+    if roll < 0.82:
+        cluster.lose_status()
+        return f"{cluster.name}: the status is lost"
+    return befall_the_manager(scene, chance)
+
+
+def befall_the_manager(scene, chance):
+    """A crash may lose what an unwritable ledger could not keep, so the two never meet."""
+    fault = min(scene.faults, default="") or chance.choice(("down", "state", "ledger", "before", "after"))
+    if fault in {"before", "after"}:
+        scene.crash = fault
+        return f"a crash {fault} the next write"
+    scene.faults, scene.changed = scene.faults ^ {fault}, scene.now
+    if fault == "down":
+        scene.restart()
+    elif fault == "ledger":
+        scene.crash = ""
+        scene.tick(MINUTE)
+    return f"{fault} is {fault in scene.faults}"
+
+
+def wait(scene, length, step=MINUTE):
+    """Let so much time pass."""
+    for _ in range(length // step):
+        scene.tick(step)
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_receivers_believe_what_is_true(seed):
+    """The scene checks both rules at every tick. In the end all is repaired, and nothing is believed."""
+    chance, scene = random.Random(seed), Scene()
+    for _ in range(STEPS):
+        print(f"{scene.now:%H:%M:%S} {happen(scene, chance)}")
+        wait(scene, *chance.choice(PAUSES))
+        if scene.faults and chance.random() < 0.5:
+            print(f"{scene.now:%H:%M:%S} {befall_the_manager(scene, chance)}")
+    scene.faults, scene.crash = set(), ""
+    for cluster in scene.clusters:
+        for fault in sorted(cluster.faults):
+            cluster.switch(fault)
+    for receiver in scene.receivers.values():
+        receiver.fault = ""
+    scene.changed = scene.now
+    wait(scene, WITHIN)
+    assert [each.believes for each in scene.receivers.values()] == [{}, {}]
+    assert {kind for kind, _ in scene.checked} >= {True, False, "resolved"}
+
+
+@pytest.mark.parametrize("fault", ["sealed", "denied"])
+@pytest.mark.parametrize(("lasts", "told"), [(30 * SECOND, False), (130 * SECOND, True)])
+def test_what_the_slots_retry_repairs_pages_nobody(fault, lasts, told):
+    """The slot is at 00:05. What is not repaired is told within two minutes."""
+    scene = Scene()
+    cluster, team = scene.clusters[0], scene.receivers["team"]
+    for each in ("no scrub", fault):
+        cluster.switch(each)
+    wait(scene, 5 * MINUTE + lasts, 10 * SECOND)
+    assert bool(team.believes) == told
+    cluster.switch(fault)
+    wait(scene, 4 * MINUTE, 10 * SECOND)
+    assert cluster.world.status.successful_backups
+    assert (team.believes, bool(team.told_at)) == ({}, told)
+
+
+def test_a_failed_request_is_told_at_once():
+    """No retry follows it."""
+    scene = Scene()
+    scene.clusters[0].switch("denied")
+    scene.clusters[0].world.trigger = "now"
+    wait(scene, 20 * SECOND, 10 * SECOND)
+    assert list(scene.receivers["team"].believes) == [("ns/a", "BackupFailing")]
+
+
+@pytest.mark.parametrize(("before", "worst"), [((), "critical"), (("suspended",), "warning")])
+def test_a_removal_while_the_manager_was_down(before, worst):
+    """It is a warning after an hour, and ends after a day, but not as an all-clear."""
+    scene = Scene()
+    cluster, team = scene.clusters.pop(0), scene.receivers["team"]
+    scene.clusters = [cluster]
+    for each in before:
+        cluster.switch(each)
+    scene.tick(SECOND)
+    cluster.switch("gone")
+    scene.restart()
+    wait(scene, 10 * SECOND, SECOND)
+    assert [each.severity for each in team.believes["ns/a", "DocumentRemoved"]] == [worst]
+    assert [(each.subject, each.severity) for each in scene.board.fleet().findings] == [("ns/a", worst)]
+    scene.tick(60 * MINUTE)
+    assert scene.board.fleet().worst == "warning"
+    cluster.managed = None
+    scene.tick(23 * 60 * MINUTE)
+    assert (scene.board.fleet().worst, team.believes) == (None, {})
+    assert scene.checked["removed", "DocumentRemoved"] == 1
+
+
+def test_a_document_that_is_replaced_is_not_missed():
+    """It was gone for two seconds."""
+    scene = Scene()
+    for _ in range(2):
+        wait(scene, 2 * SECOND, SECOND)
+        scene.clusters[0].switch("gone")
+    wait(scene, MINUTE, 10 * SECOND)
+    assert scene.receivers["team"].told_at == {}
