@@ -16,7 +16,10 @@ from tests.cli.world import FIRST, both
 from bao_backup.cli.commands.catalog.prune import policy_options
 from bao_backup.cli.program import program
 from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.drill import drill_options
+from bao_backup.cli.selection.keys import KeySource
 from bao_backup.cli.selection.restore import RestoreChoice, settings_of
+from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -33,6 +36,7 @@ TESTED = {
     "prune": {*RULES, "--min-keep", "--time-zone"},
     "scrub": {"--every-days", "--max-bytes"},
     "copy": {"--into", "--since"},
+    "drill": {"--namespace-keys", "--static-key"},
     "restore": set(SERVER),
     "backup": set(SERVER),
     "check": set(SERVER),
@@ -175,6 +179,28 @@ def test_restore(world, given, field):
         for each in (settings_of(source, choice), settings_of(source, replace(choice, **given)))
     )
     assert {name for name in before if before[name] != after[name]} == {field}
+
+
+def test_drill(world):
+    """An option that names no key completes the document's keys. One that does replaces them."""
+    world.add(0)
+    unseal = {"secretRef": {"name": "unseal"}}
+    drills = {
+        "schedule": "@daily",
+        "server": {"binary": "/bao"},
+        "unseal": unseal,
+        "canaries": [{"path": "a/b"}],
+    }
+    world.configure(world.document(restoreTest=drills))
+    found = find_snapshot("latest", ClusterSelection(config=world.config))
+    parse = click.command()(drill_options(lambda options: options.order(found, None)))
+    own, more, other = (
+        parse.main(options.split(), standalone_mode=False)
+        for options in ("", "--namespace-keys team=team.txt", "--static-key seal.key")
+    )
+    assert (len(own.keys.unseal_keys), len(own.canaries)) == (1, 1)
+    assert more == replace(own, keys=replace(own.keys, namespaces=(("team", "team.txt"),)))
+    assert other == replace(own, keys=KeySource(static_key=(Path("seal.key"),)))
 
 
 @pytest.mark.parametrize("name", ["backup", "check"])

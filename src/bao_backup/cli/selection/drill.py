@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +43,8 @@ class DrillOptions:
     server_binary: Path | None = None
     keys: KeySource | None = None
     canaries: tuple[Canary, ...] = ()
+    #: Fields of `KeySource` that options give without naming a key: they complete the document's keys.
+    key_details: Mapping[str, Any] = field(default_factory=dict)
 
     def order(self, found: NamedSnapshot, reporter: ScopedReporter) -> DrillOrder:
         """The order to drill this snapshot. The document's `restoreTest` has what no option says."""
@@ -51,6 +53,8 @@ class DrillOptions:
         if settings is not None and settings.drills is not None:
             keys = keys or keys_of_secret(settings.unseal_folder)
             canaries = canaries or settings.drills.canaries
+        if self.key_details:
+            keys = replace(keys, **self.key_details) if keys else KeySource(**self.key_details)
         return DrillOrder(found.source, found.selected, binary, keys, canaries, reporter)
 
 
@@ -91,7 +95,8 @@ def drill_options(command: Callable[..., Any]) -> Callable[..., Any]:
     def with_options(
         *, keys: KeySource | None, server_binary: Path | None, canaries: tuple[str, ...], **others: Any
     ) -> Any:
-        options = DrillOptions(server_binary, keys, tuple(parse_canary(text) for text in canaries))
+        parsed = tuple(parse_canary(text) for text in canaries)
+        options = DrillOptions(server_binary, keys, parsed, others.pop("key_details", {}))
         return command(options=options, **others)
 
     canary = click.option(

@@ -25,7 +25,8 @@ def _split_namespace(given: str) -> tuple[str, str]:
 def keys_options(command: Callable[..., Any], *, required: bool = True) -> Callable[..., Any]:
     """--unseal-keys, --static-key, --transit and --kms, as the one argument `keys`.
 
-    Where they are not `required` and none is given, the argument is None.
+    Where they are not `required` and none is given, the argument is None. Then `key_details` has the other
+    options that are given, such as --namespace-keys, as fields of `KeySource`.
     """
     file = click.Path(path_type=Path, dir_okay=False)
 
@@ -34,8 +35,9 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
         names = ("unseal_keys", "static_key", "transit", "transit_token", "transit_ca", "kms", "kms_endpoint")
         namespaces = tuple(_split_namespace(each) for each in options.pop("namespace_keys"))
         given = {name: options.pop(name) for name in names}
-        if not required and not namespaces and not any(given.values()):
-            return command(keys=None, **options)
+        if not required and not any(given[name] for name in ("unseal_keys", "static_key", "transit", "kms")):
+            details = {name: value for name, value in {**given, "namespaces": namespaces}.items() if value}
+            return command(keys=None, key_details=details, **options)
         return command(keys=KeySource(namespaces=namespaces, **given), **options)
 
     for option in (

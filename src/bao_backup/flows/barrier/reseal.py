@@ -23,7 +23,7 @@ from bao_backup.core.catalog.receipt import (
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import KeysRefusedError, SealUnsupportedError
-from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
 from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.core.snapshot.reader import ArchiveReader
@@ -143,7 +143,10 @@ def store_copy(
     try:
         proven = prove_copy(SnapshotSource(store, store.head(key), context))
     except BaoBackupError:
-        store.delete(key)
+        try:
+            store.delete(key)
+        except StorageError as error:  # as a lock: the failed proof matters more
+            context.reporter.report(f"warning: {key} stays, without a receipt: {error.why}")
         raise
     copy = copies[-1]
     namespace, cluster = prefix.split("/")[-2:]

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
+from random import Random
 
 import pytest
 from msgspec.structs import replace
+from tests.cli.world import World
 from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 from tests.contracts.storage.stores import s3_credentials
 from tests.harness import build
@@ -15,9 +17,11 @@ from tests.harness.proxies.strict_s3 import StrictS3
 from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.api import open_catalogue
 from bao_backup.core.documents.provider_options import Checksum, S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import ObjectExistsError, StorageError
+from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.core.storage.options import LockMode
 from bao_backup.ports import Store
 
@@ -99,6 +103,18 @@ def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
         store.create(f"{key}.json", b"{}")
         assert refused and front.refused == refused  # noqa: PT018
         assert read(store, key) == b"".join(blocks(12))
+
+
+def test_a_copy_into_a_bucket_that_locks_by_itself(locking, tmp_path):
+    """The upload of a large backup is the first write, is refused, and starts again."""
+    world = World(tmp_path)
+    key = world.add(0, body=b"".join(build_archive([(b"logical/a", Random(0).randbytes(9 * MIB))])))
+    credentials = s3_credentials(locking)
+    with StrictS3(locking.url, locks=True, once=False) as front:
+        into = open_catalogue(f"s3://locking?endpoint={front.url}", "default/prod", credentials=credentials)
+        open_catalogue(f"file://{world.target}", "default/prod").copy(into)
+        assert front.refused
+        assert [(each.key, each.proven) for each in into.backups()] == [(key, True)]
 
 
 def test_the_wrong_region(locking: Minio) -> None:
