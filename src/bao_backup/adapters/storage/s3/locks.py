@@ -157,6 +157,8 @@ class Locks:
         except StorageDeniedError:
             return  # the objects may tell
         except StorageError as error:
+            if error.doing != self._requests.named("look at", ""):
+                raise  # the login failed before the request
             if _may_pass(error):
                 doing = self._requests.named("delete", key)
                 raise type(error)(doing, error.why, hint=error.hint, details=error.details) from error
