@@ -315,7 +315,8 @@ def test_the_receiver_is_tried_and_kept_as_a_secret(command, world):
         assert command("notify", "test", config=Path(FILE)).code == 0
     assert len(hook.accepted) == 2
     assert SECRET not in made.err + (world.folder / FILE).read_text()
-    assert "nobody is told" not in command("check", config=Path(FILE)).err
+    checked = command("check", config=Path(FILE)).err
+    assert ("nobody is told" in checked, "default (webhook)" in checked) == (False, True)
     (world.folder / "secrets" / "bao-backup-notify" / "default").unlink()
     assert "warning: nobody is told" in command("check", config=Path(FILE)).err
 

@@ -148,6 +148,7 @@ def test_a_long_message_fits_and_keeps_its_remedy(service, url, limit, text_of):
         (TEAMS, "Workflows"),
         (f"{TEAMS}#json", "webhook"),
         (f"{TEAMS}#whsec_{'A' * 32}", "webhook"),
+        (f"{DISCORD}/slack#json", "webhook"),
         ("https://ntfy.sh/topic", "Ntfy"),
         ("https://ntfy.sh/topic?tpl=yes&m={{.text}}", "webhook"),
         ("https://mattermost.example/hooks/abc", "webhook"),

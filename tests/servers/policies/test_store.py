@@ -537,6 +537,23 @@ def test_a_legal_hold_keeps_a_backup(openbao, site, locking):
     assert proven(least) == {held, third["key"]}
 
 
+def test_who_prunes_may_discard_what_no_legal_hold_keeps(openbao, site, locking):
+    """A deletion would only hide the held backup."""
+    locking.root.make_lockable("bad")
+    user = locking.add_user(USER, "the-secret-key-of-lesser-rights", ["s3:GetObject"], ["no-such-bucket"])
+    least = Least(site, BucketPlace(locking, "bad"), openbao, user)
+    least.describe()
+    bad = least.as_owner(least.printed()).result["key"]
+    locking.root.ask("PUT", f"/bad/{bad}", {}, b"overwritten", {})
+    least.allow(least.printed("prune"))
+    for status, code, left in (("ON", 5, {bad}), ("OFF", 0, set())):
+        hold = f"<LegalHold><Status>{status}</Status></LegalHold>".encode()
+        digest = base64.b64encode(hashlib.md5(hold, usedforsecurity=False).digest()).decode()
+        locking.root.ask("PUT", f"/bad/{bad}", {"legal-hold": ""}, hold, {"content-md5": digest})
+        ended = site.run("discard", CLUSTER, bad, "--yes")
+        assert (ended.code, "ObjectLocked" in ended.err, proven(least)) == (code, bool(code), left), ended.err
+
+
 @pytest.mark.parametrize("tags", [{}, {"bao-backup-expires": "true"}], ids=["all", "tagged"])
 def test_the_rules_are_taken(least: Least, tags) -> None:
     """MinIO accepts the XML, and returns the same rules."""

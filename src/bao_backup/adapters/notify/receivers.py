@@ -95,7 +95,7 @@ def _service_of(receiver: Receiver, seconds: float) -> AppriseService | None:
     url = receiver.url
     if is_ping_name(receiver.name) or is_ping_url(url):
         return None
-    if _CHAT.match(url) or not _HTTP.match(url):
+    if (_CHAT.match(url) and not url.endswith("#json")) or not _HTTP.match(url):
         return AppriseService(receiver, seconds)
     with suppress(ConfigurationError):  # apprise does not know it, or is not installed
         return None if _OURS.match(url) else AppriseService(receiver, seconds)
