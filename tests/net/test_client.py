@@ -17,6 +17,7 @@ from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse, HttpServer
 
 from bao_backup.net.client import LARGEST_ANSWER, Client, NoAnswerError
+from bao_backup.net.timed_response import TimedResponse
 
 Act = Callable[[socket.socket], None]
 
@@ -156,3 +157,14 @@ def test_an_invalid_request_is_not_repeated_in_the_error(path, headers):
     with HttpServer(lambda _: HttpResponse()) as server, pytest.raises(NoAnswerError) as raised:
         Client().request("GET", server.url + path, headers, timeout=60)
     assert "secret" not in f"{raised.value} {raised.value.__cause__} {raised.value.__context__}"
+
+
+def test_a_negative_chunk_does_not_lift_the_limit_of_the_servers_calls():
+    """They read through the same response class."""
+    ours, theirs = socket.socketpair()
+    with ours, theirs, TimedResponse(ours) as response:
+        theirs.sendall(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n" + b"x" * 1000)
+        ours.settimeout(5)
+        response.begin()
+        with pytest.raises(HTTPException):
+            response.read(10)

@@ -143,3 +143,10 @@ def test_a_proxy_that_opens_no_tunnel():
     ):
         Client(proxy=proxy.url).request("GET", "https://host.test/", timeout=60)
     assert not raised.value.sent
+
+
+def test_a_host_with_an_international_name():
+    """A webhook's URL has it escaped."""
+    with HttpServer(lambda _: HttpResponse(407)) as proxy, pytest.raises(NoAnswerError):
+        Client(proxy=proxy.url).request("GET", "https://b%C3%BCcher.test/", timeout=60)
+    assert proxy.requests[0].target == "xn--bcher-kva.test:443"

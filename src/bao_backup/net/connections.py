@@ -11,7 +11,7 @@ import ssl
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from http.client import HTTPException
-from urllib.parse import SplitResult
+from urllib.parse import SplitResult, unquote
 
 from urllib3 import BaseHTTPResponse
 from urllib3.connection import HTTPConnection, HTTPSConnection, ProxyConfig
@@ -50,7 +50,7 @@ class Connection:
         cls, url: SplitResult, proxy: Proxy | None, trust: Callable[[], ssl.SSLContext], seconds: float
     ) -> Connection:
         """Connect to the host of a URL. `trust` holds for the host, and for a proxy with https://."""
-        host, port, tls = url.hostname or "", url.port or PORTS[url.scheme], url.scheme == "https"
+        host, port, tls = unquote(url.hostname or ""), url.port or PORTS[url.scheme], url.scheme == "https"
         forwarder = proxy if proxy and not proxy.socks and not tls else None
         first = (proxy.host, proxy.port) if proxy and not proxy.socks else (host, port)
         http = _Plain(*first, timeout=seconds)

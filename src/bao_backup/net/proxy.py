@@ -7,6 +7,7 @@ import socket
 from base64 import b64encode
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
+from types import SimpleNamespace
 from urllib.parse import unquote, urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -14,8 +15,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 PORTS = {"http": 80, "https": 443} | dict.fromkeys(("socks5", "socks5h", "socks4", "socks4a"), 1080)
 #: Variables that are only about the server, in the order of OpenBao's client. NO_PROXY does not apply.
 SERVER_VARIABLES = ("BAO_PROXY_ADDR", "VAULT_PROXY_ADDR", "BAO_HTTP_PROXY", "VAULT_HTTP_PROXY")
-#: PySocks encodes larger lengths wrongly.
-_SOCKS_LONGEST = 127
+#: RFC 1929: a length has one byte.
+_SOCKS_LONGEST = 255
 
 
 class ProxyError(OSError):
@@ -54,6 +55,8 @@ class Proxy:
         """A connection to a host through this SOCKS proxy, which resolves the name. Raises OSError."""
         import socks  # noqa: PLC0415 - only for such a proxy
 
+        # It writes a length as `chr(length).encode()`, which has two bytes from 128 on.
+        socks.chr = lambda length: SimpleNamespace(encode=lambda: bytes([length]))
         if any(len(each.encode()) > _SOCKS_LONGEST for each in (self.user, self.password, host)):
             raise ProxyError(f"takes no name or password of more than {_SOCKS_LONGEST} bytes")
         try:

@@ -31,6 +31,12 @@ class TimedResponse(HTTPResponse):
         self.fp.close()  # only the reader: the socket stays open
         self.fp = io.BufferedReader(_TimedReader(sock.makefile("rb", 0), sock.gettimeout() or inf))
 
+    def _read_next_chunk_size(self) -> int:
+        size: int = super()._read_next_chunk_size()  # type: ignore[misc]
+        if size < 0:  # some releases of Python would read to the end, whatever the limit is
+            raise ValueError("the size of a chunk is negative")
+        return size
+
 
 class _TimedReader(io.RawIOBase):
     def __init__(self, source: io.RawIOBase, seconds: float) -> None:

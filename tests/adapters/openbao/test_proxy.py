@@ -23,6 +23,7 @@ from bao_backup.adapters.openbao.proxy import proxy_for
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.server.connection import parse_address
+from bao_backup.net.client import Client
 
 ACTIVE = {"/below/v1/sys/health": reply(200, HEALTHY)}
 
@@ -161,14 +162,23 @@ def socks() -> Iterator[tuple[int, list[bytes]]]:
 def test_through_socks(socks, monkeypatch, tmp_path: Path) -> None:
     """The messages are those of RFC 1928 and RFC 1929."""
     port, received = socks
-    monkeypatch.setenv("BAO_PROXY_ADDR", f"socks5://me:word@127.0.0.1:{port}")
+    monkeypatch.setenv("BAO_PROXY_ADDR", f"socks5://me:{'word' * 50}@127.0.0.1:{port}")
     assert HttpBao(settings_for("http://bao.test:8200", folder=tmp_path)).find_leader()
     assert received[:3] == [
         b"\x05\x02\x00\x02",
-        b"\x01\x02me\x04word",
+        b"\x01\x02me\xc8" + b"word" * 50,
         b"\x05\x01\x00\x03\x08bao.test\x20\x08",
     ]
     assert received[3].startswith(b"GET /v1/sys/health ")
+
+
+def test_small_requests_through_socks(socks):
+    """Receivers take such a proxy, too."""
+    port, received = socks
+    answer = Client(proxy=f"socks5://me:word@127.0.0.1:{port}").request(
+        "GET", "http://hook.test/a", timeout=60
+    )
+    assert (answer.status, b"hook.test" in received[2], received[3][:7]) == (200, True, b"GET /a ")
 
 
 def test_a_socks_proxy_that_speaks_something_else(monkeypatch, tmp_path):

@@ -16,6 +16,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.azure.listing import read_blobs
 from bao_backup.adapters.storage.http.xml import read_xml
 from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageUnreachableError
 
 LISTING = (
@@ -92,3 +93,11 @@ def test_the_error_names_the_proxy(monkeypatch: pytest.MonkeyPatch, act: str) ->
     assert f"through the proxy {proxy}" in raised.value.why
     assert "NO_PROXY" in raised.value.hint
     assert "password" not in f"{raised.value!r} {raised.value.details}"
+
+
+def test_a_socks_proxy_is_refused(monkeypatch):
+    """The library would fail as if the proxy were down."""
+    monkeypatch.setenv("no_proxy", "")
+    monkeypatch.setenv("https_proxy", "socks5://127.0.0.1:9")
+    with pytest.raises(ConfigurationError, match=r"https_proxy.*SOCKS"):
+        open_store(Target(bucket="bucket", endpoint="https://store.invalid"), KEYS)

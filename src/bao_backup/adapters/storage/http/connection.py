@@ -76,6 +76,9 @@ def client_options(target: Target, endpoint: str, authorities: str) -> ClientCon
     if authorities:
         client["root_certificate"] = authorities
     if proxy := proxy_for(endpoint, target.proxy):
+        if proxy.socks:
+            why, hint = "stores cannot use a SOCKS proxy", "use an HTTP proxy, or add the store to NO_PROXY"
+            raise ConfigurationError(f"use the proxy {proxy} of {proxy.source}", why, hint=hint)
         client["proxy_url"] = proxy.url
     elif host := _host_without_proxy(endpoint):
         client["proxy_url"], client["proxy_excludes"] = NOWHERE, host
