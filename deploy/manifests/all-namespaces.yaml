@@ -416,8 +416,11 @@ spec:
     expression: 'variables.isCluster ? variables.spec.?backup.orValue(dyn({})) : variables.spec'
   - name: target
     expression: '(variables.isCluster ? variables.run : variables.spec.?source.orValue(dyn({}))).?target.orValue(dyn({}))'
+  - name: secondaries
+    expression: variables.run.?secondaryTargets.orValue(dyn([]))
   - name: targets
-    expression: '[variables.target, variables.run.?copy.?target.orValue(dyn({}))]'
+    expression: '[variables.target, variables.run.?copy.?target.orValue(dyn({}))] + variables.secondaries.map(each,
+      each.?target.orValue(dyn({})))'
   - name: template
     expression: variables.run.?jobTemplate.orValue(dyn({}))
   - name: env
@@ -435,7 +438,8 @@ spec:
       variables.connection.?clientCertSecretRef.?name.orValue(''''), variables.run.?restoreTest.?unseal.?secretRef.?name.orValue(''''),
       variables.run.?signing.?secretRef.?name.orValue(''''), variables.run.?prune.?credentialsSecretRef.?name.orValue(''''),
       variables.connection.?caSecretRef.?key.orValue(''ca.crt'') == ''ca.crt'' ? '''' : variables.connection.?caSecretRef.?name.orValue('''')]
-      + variables.targets.map(each, each.?credentialsSecretRef.?name.orValue('''')) + variables.env.map(each, each.?valueFrom.?secretKeyRef.?name.orValue(''''))
+      + variables.targets.map(each, each.?credentialsSecretRef.?name.orValue('''')) + variables.secondaries.map(each,
+      each.?prune.?credentialsSecretRef.?name.orValue('''')) + variables.env.map(each, each.?valueFrom.?secretKeyRef.?name.orValue(''''))
       + variables.volumes.map(each, each.?secret.?secretName.orValue(''''))'
   - name: storeHosts
     expression: '(variables.targets.map(each, each.?endpoint.orValue('''')) + variables.targets.map(each, each.?proxy.orValue(''''))

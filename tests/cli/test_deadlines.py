@@ -17,7 +17,7 @@ pytestmark = [
 ]
 
 #: What a command needs besides the document.
-ARGUMENTS = {"copy": ("--into", "file:///nowhere"), "verify": ("--all",), "prune": ("--max-count", "1")}
+ARGUMENTS = {"copy": ("--into", "SECOND"), "verify": ("--all",), "prune": ("--max-count", "1")}
 
 
 def runs_of_cron():
@@ -57,7 +57,8 @@ def test_the_target_hangs(world, hang):
         running = {}
         for name, hook in hooks.items():
             state = (world.target if name == "backup" else world.folder) / "state"
-            arguments = (*config, *ARGUMENTS.get(name, ()), "--notify", hook.address)
+            own = (each.replace("SECOND", world.folder.as_uri()) for each in ARGUMENTS.get(name, ()))
+            arguments = (*config, *own, "--notify", hook.address)
             running[name] = start(name, *arguments, environment=plain_environment(STATE_DIRECTORY=str(state)))
         health = finish(start("health", *config, "--max-age", "1h", "--timeout", "1s"))
         assert (health.code, health.out.startswith("UNKNOWN: DeadlineExceeded")) == (3, True), health

@@ -8,7 +8,15 @@ from __future__ import annotations
 import yaml
 from tests.project.tree import ROOT
 
-from bao_backup.managers.metrics import COUNTERS, FINDINGS, GAUGES, HEALTH_GAUGES, MANAGER_FINDING, READY
+from bao_backup.managers.metrics import (
+    COUNTERS,
+    FINDINGS,
+    GAUGES,
+    HEALTH_GAUGES,
+    MANAGER_FINDING,
+    READY,
+    TARGET_GAUGES,
+)
 
 PAGE = ROOT / "docs/reference/metrics.md"
 ALERTS = ROOT / "deploy" / "chart" / "files" / "alerts.yaml"
@@ -58,7 +66,10 @@ def runbooks() -> str:
 def page() -> str:
     """The whole page."""
     rows = [f"| `{name}` | gauge | {words} |" for name, words in FINDINGS.items()]
-    rows += [f"| `{name}` | gauge | {words} |" for name, (words, _) in (HEALTH_GAUGES | GAUGES).items()]
+    rows += [
+        f"| `{name}` | gauge | {words} |"
+        for name, (words, _) in (HEALTH_GAUGES | GAUGES | TARGET_GAUGES).items()
+    ]
     rows += [f"| `{name}` | counter | {words} |" for name, (words, _) in COUNTERS.items()]
     return (
         HEAD + "\n".join(["| metric | kind | meaning |", "|---|---|---|", *rows, ABOUT_ALERTS]) + runbooks()

@@ -37,9 +37,12 @@ spec:
     expression: "variables.isCluster ? variables.spec.?backup.orValue(dyn({})) : variables.spec"
   - name: target
     expression: "(variables.isCluster ? variables.run : variables.spec.?source.orValue(dyn({}))).?target.orValue(dyn({}))"
-  # Copies of backups have a second one.
+  - name: secondaries
+    expression: variables.run.?secondaryTargets.orValue(dyn([]))
   - name: targets
-    expression: "[variables.target, variables.run.?copy.?target.orValue(dyn({}))]"
+    expression: >-
+      [variables.target, variables.run.?copy.?target.orValue(dyn({}))]
+      + variables.secondaries.map(each, each.?target.orValue(dyn({})))
   - name: template
     expression: variables.run.?jobTemplate.orValue(dyn({}))
   - name: env
@@ -61,6 +64,7 @@ spec:
       variables.run.?signing.?secretRef.?name.orValue(''), variables.run.?prune.?credentialsSecretRef.?name.orValue(''),
       variables.connection.?caSecretRef.?key.orValue('ca.crt') == 'ca.crt' ? '' : variables.connection.?caSecretRef.?name.orValue('')]
       + variables.targets.map(each, each.?credentialsSecretRef.?name.orValue(''))
+      + variables.secondaries.map(each, each.?prune.?credentialsSecretRef.?name.orValue(''))
       + variables.env.map(each, each.?valueFrom.?secretKeyRef.?name.orValue(''))
       + variables.volumes.map(each, each.?secret.?secretName.orValue(''))
   - name: storeHosts

@@ -17,7 +17,8 @@ from bao_backup.core.health.finding import Finding, Severity, worst_of
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.core.health.state import LastBackup, last_backup_of
 from bao_backup.core.reconcile.backup.config_check import CONDITION
-from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
+from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
+from bao_backup.core.reconcile.backup.upkeep_table import OF_TARGETS, UPKEEP, Upkeep
 from bao_backup.core.schedule.duration import parse_duration
 
 LABELS = ("namespace", "name")
@@ -91,6 +92,10 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
         "1 if the last check of the configuration succeeded, 0 if it failed.",
         lambda c: verdict(c.status, CONDITION),
     ),
+    "openbao_backup_primary_target_works": (
+        "0 while backups go to a fallback target, 1 once the primary target takes them again.",
+        lambda c: verdict(c.status, PRIMARY_WORKS),
+    ),
     "openbao_backup_inventory_dropped": (
         "1 while the condition InventoryDropped is true: a backup has shrunk.",
         lambda c: verdict(c.status, "InventoryDropped"),
@@ -108,14 +113,13 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
 }
 
 
+def _last_success(status: BackupStatus, kind: Upkeep) -> float | None:
+    own = kind.status_in(status)
+    return own.last_success_time.timestamp() if own and own.last_success_time else None
+
+
 def _upkeep_gauges(kind: Upkeep) -> dict[str, tuple[str, Callable[[ClusterFigures], float | None]]]:
     """The gauges of one kind of scheduled work beside the backups."""
-
-    def last_success(cluster: ClusterFigures) -> float | None:
-        status = getattr(cluster.status, kind.field)
-        moment = status.last_success_time if status else None
-        return moment.timestamp() if moment else None
-
     return {
         f"{kind.metric}_success": (
             f"1 while the condition {kind.condition} is true, 0 when it is false.",
@@ -123,7 +127,7 @@ def _upkeep_gauges(kind: Upkeep) -> dict[str, tuple[str, Callable[[ClusterFigure
         ),
         f"{kind.metric}_last_success_timestamp_seconds": (
             f"When the last {kind.task} succeeded, in seconds since 1970.",
-            last_success,
+            lambda c: _last_success(c.status, kind),
         ),
     }
 
@@ -142,6 +146,18 @@ HEALTH_GAUGES: dict[str, tuple[str, Callable[[ClusterHealth], float | None]]] = 
         lambda c: c.deadline.end.timestamp() if c.deadline else None,
     ),
 }
+#: name -> help, value of one kind of work on a secondary target (None: unknown)
+TARGET_GAUGES: dict[str, tuple[str, Callable[[BackupStatus, Upkeep], float | None]]] = {
+    "openbao_backup_target_success": (
+        "1 while the last `task` (copy, scrub, prune) on a secondary `target` holds, else 0.",
+        lambda status, kind: verdict(status, kind.condition),
+    ),
+    "openbao_backup_target_last_success_timestamp_seconds": (
+        "When it last succeeded, in seconds since 1970.",
+        _last_success,
+    ),
+}
+TARGET_LABELS = ("target", "task")
 #: name -> help
 FINDINGS = {
     FINDING: "1 for each finding of a cluster, while it lasts.",
@@ -224,8 +240,24 @@ class StatusCollector(Collector):
                 if (counted := _number(count, cluster)) is not None:
                     counter.add_metric((cluster.namespace, cluster.name), counted)
             yield counter
+        yield from _target_metrics(clusters)
         if self._fleet is not None:
             yield from _health_metrics(self._fleet)
+
+
+def _target_metrics(clusters: Iterable[ClusterFigures]) -> Iterator[Metric]:
+    work = [
+        (c, kind.at(each.name))
+        for c in clusters
+        for each in c.status.secondary_targets
+        for kind in OF_TARGETS
+    ]
+    for name, (words, value) in TARGET_GAUGES.items():
+        gauge = GaugeMetricFamily(name, words, labels=LABELS + TARGET_LABELS)
+        for cluster, kind in work:
+            if (known := value(cluster.status, kind)) is not None:
+                gauge.add_metric((cluster.namespace, cluster.name, kind.target, kind.task), known)
+        yield gauge
 
 
 def _health_metrics(fleet: Fleet) -> Iterator[Metric]:

@@ -19,7 +19,16 @@ from bao_backup import api as public
 from bao_backup.cli.program import program
 from bao_backup.core import errors
 from bao_backup.managers.http import serving_web
-from bao_backup.managers.metrics import COUNTERS, FINDINGS, GAUGES, HEALTH_GAUGES, LABELS, READY
+from bao_backup.managers.metrics import (
+    COUNTERS,
+    FINDINGS,
+    GAUGES,
+    HEALTH_GAUGES,
+    LABELS,
+    READY,
+    TARGET_GAUGES,
+    TARGET_LABELS,
+)
 
 NAME = re.compile(r"`((?:[A-Z][a-z0-9]+)+)`")
 
@@ -147,6 +156,7 @@ def monitoring():
     """Metrics with their labels, alerts, and the routes of a manager."""
     for kind, names in (("gauge", GAUGES | HEALTH_GAUGES), ("counter", COUNTERS)):
         yield from (f"{name}: {kind} by {', '.join(LABELS)}" for name in names)
+    yield from (f"{name}: gauge by {', '.join(LABELS + TARGET_LABELS)}" for name in TARGET_GAUGES)
     yield from (f"{name}: gauge" for name in (READY, *FINDINGS))
     for group in load("deploy/chart/files/alerts.yaml")["groups"]:
         yield from (f"{rule['alert']}: alert" for rule in group["rules"])

@@ -2891,6 +2891,8 @@ spec:
                         - PreRestore
                       folder:
                         type: string
+                      target:
+                        type: string
                   latestSnapshot:
                     description: The last backup, as the OpenBao operator needs it for its restore tests.
                     type: object
@@ -2934,6 +2936,8 @@ spec:
                         format: int64
                       earlier:
                         type: string
+                      target:
+                        type: string
                       accepted:
                         type: string
                         format: date-time
@@ -2946,6 +2950,17 @@ spec:
                         type: string
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      after:
+                        type: string
+                      primary:
+                        description: Why an earlier attempt at the same slot failed.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          reason:
+                            type: string
+                          message:
+                            type: string
                       settled:
                         type: boolean
                   deferred:
@@ -2973,6 +2988,8 @@ spec:
                         format: int64
                       earlier:
                         type: string
+                      target:
+                        type: string
                       accepted:
                         type: string
                         format: date-time
@@ -2985,6 +3002,17 @@ spec:
                         type: string
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      after:
+                        type: string
+                      primary:
+                        description: Why an earlier attempt at the same slot failed.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                        properties:
+                          reason:
+                            type: string
+                          message:
+                            type: string
                       settled:
                         type: boolean
                   waiting:
@@ -3301,6 +3329,236 @@ spec:
                             type: string
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  secondaryTargets:
+                    type: array
+                    items:
+                      description: The scheduled work on one of `secondaryTargets`.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        name:
+                          type: string
+                        copy:
+                          description: The status of one kind of scheduled work, in the form of the existing operator's
+                            `restoreTest`.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          properties:
+                            active:
+                              description: The run of scheduled work that is under way.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                name:
+                                  type: string
+                                startedAt:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            last:
+                              description: The last run of scheduled work that ended.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                name:
+                                  type: string
+                                finishedAt:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                                outcome:
+                                  type: string
+                                reason:
+                                  type: string
+                                message:
+                                  type: string
+                                key:
+                                  type: string
+                                digest:
+                                  type: string
+                            lastSuccessTime:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastScheduledAt:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastBackupCount:
+                              type: integer
+                              format: int64
+                            schedule:
+                              description: The schedule that determines slots, and its start. A changed schedule
+                                creates no slots in the past.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                expression:
+                                  type: string
+                                timeZone:
+                                  type: string
+                                since:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        scrub:
+                          description: The status of one kind of scheduled work, in the form of the existing operator's
+                            `restoreTest`.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          properties:
+                            active:
+                              description: The run of scheduled work that is under way.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                name:
+                                  type: string
+                                startedAt:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            last:
+                              description: The last run of scheduled work that ended.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                name:
+                                  type: string
+                                finishedAt:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                                outcome:
+                                  type: string
+                                reason:
+                                  type: string
+                                message:
+                                  type: string
+                                key:
+                                  type: string
+                                digest:
+                                  type: string
+                            lastSuccessTime:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastScheduledAt:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastBackupCount:
+                              type: integer
+                              format: int64
+                            schedule:
+                              description: The schedule that determines slots, and its start. A changed schedule
+                                creates no slots in the past.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                expression:
+                                  type: string
+                                timeZone:
+                                  type: string
+                                since:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        prune:
+                          description: The status of one kind of scheduled work, in the form of the existing operator's
+                            `restoreTest`.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                          properties:
+                            active:
+                              description: The run of scheduled work that is under way.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                name:
+                                  type: string
+                                startedAt:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            last:
+                              description: The last run of scheduled work that ended.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                name:
+                                  type: string
+                                finishedAt:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                                outcome:
+                                  type: string
+                                reason:
+                                  type: string
+                                message:
+                                  type: string
+                                key:
+                                  type: string
+                                digest:
+                                  type: string
+                            lastSuccessTime:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastScheduledAt:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastBackupCount:
+                              type: integer
+                              format: int64
+                            schedule:
+                              description: The schedule that determines slots, and its start. A changed schedule
+                                creates no slots in the past.
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                              properties:
+                                expression:
+                                  type: string
+                                timeZone:
+                                  type: string
+                                since:
+                                  type: string
+                                  format: date-time
+                                  pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                  lastPrimaryBackup:
+                    description: The last proven backup, from the result of its run.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    properties:
+                      time:
+                        type: string
+                        format: date-time
+                        pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      key:
+                        type: string
+                      size:
+                        type: integer
+                        format: int64
+                      sha256:
+                        type: string
+                      duration:
+                        type: string
+                      raftIndex:
+                        type: integer
+                        format: int64
+                      trigger:
+                        type: string
+                        enum:
+                        - Scheduled
+                        - Manual
+                        - PreUpgrade
+                        - PreRestore
+                      folder:
+                        type: string
+                      target:
+                        type: string
                   lastVerifiedTime:
                     type: string
                     format: date-time

@@ -133,6 +133,11 @@ class Clusters:
                     "UPDATE request SET run = ? WHERE uid = ? AND id = ? AND run IS NULL",
                     (attempt.name, uid, number),
                 )
+            if changed and attempt and attempt.after:  # its request waits for the fallback target
+                self._database.change(
+                    "UPDATE request SET run = ? WHERE uid = ? AND run = ? AND result IS NULL",
+                    (attempt.name, uid, attempt.after),
+                )
         return changed == 1
 
     def save_lock(self, uid: str, version: int, lock: OperationLock | None) -> bool:

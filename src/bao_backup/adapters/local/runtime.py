@@ -192,7 +192,9 @@ class LocalRuntime:
         if document is None or document.spec.backup is None:
             raise InternalError(f"start {run.name}", "its cluster has no valid document")
         limit = document.spec.backup.active_deadline_seconds
-        self.executors.start(uid, run.name, limit, self._environment(document, run))
+        self.executors.start(
+            uid, run.name, limit, self._environment(document_for(None, document, run.target), run)
+        )
 
     async def start_task(self, uid: str, run: StartTask) -> None:
         document = self._entry(self._row(uid)).document
@@ -202,8 +204,9 @@ class LocalRuntime:
             name=run.name, key="", slot=self._clock.now(), trigger=Trigger.MANUAL, earlier=run.earlier
         )
         task = task_of_run(run.name) or Task.CHECK
-        command = command_of(task, document.spec.backup)
-        environment = self._environment(document_for(task, document), as_run)
+        document = document_for(task, document, run.target)
+        assert document.spec.backup is not None  # noqa: S101 - as before
+        command, environment = command_of(task, document.spec.backup), self._environment(document, as_run)
         self.executors.start(uid, run.name, command.seconds, environment, command.arguments)
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
@@ -18,6 +19,8 @@ from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
     load_settings,
+    open_document,
+    secrets_beside,
     selection_options,
     with_trusted_keys,
 )
@@ -25,6 +28,7 @@ from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options, server_options
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
@@ -32,7 +36,8 @@ from bao_backup.core.run.request import kind_of_trigger
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.expiry import is_due
 from bao_backup.core.text import duration_in_words, size_in_words
-from bao_backup.executor.backup import hold_own_claim, run_backup
+from bao_backup.executor.backup import hold_own_claim
+from bao_backup.executor.targets import run_backups
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.terminal.output import (
     discard_output,
@@ -45,6 +50,9 @@ from bao_backup.terminal.output import (
     write_out,
 )
 from bao_backup.terminal.progress import reporter_for
+
+if TYPE_CHECKING:
+    from bao_backup.core.resolve.local import SlotRuns
 
 EPILOG = """\b
 Examples:
@@ -95,27 +103,36 @@ def backup_command(  # noqa: PLR0913 - one for each option
     hold_own_claim()
     by_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
 
-    def load() -> RunSettings:
+    def adjusted(settings: RunSettings) -> RunSettings:
+        return _of_class(with_trusted_keys(settings, source), trigger)
+
+    def load() -> RunSettings | SlotRuns:
         check_together(source)
         if source.target is not None:
             from bao_backup.cli.selection.without_document import settings_of_target
 
-            return settings_of_target(source, server)
+            return _of_class(settings_of_target(source, server), trigger)
         refuse_server_options(server)
-        settings = load_settings(source.config, source.cluster, source.secrets)
-        if source.config is not None:  # runs of a manager have no --config: the manager checks for restores
-            _refuse_during_restore(settings, state, by_default=by_default)
-        return with_trusted_keys(settings, source)
+        if source.config is None:  # a manager's run: the manager checks for restores
+            return adjusted(load_settings(None, source.cluster, source.secrets))
+        from bao_backup.core.resolve.local import runs_of_slot
+
+        with open_document(source.config, source.cluster) as document:
+            secrets = secrets_beside(source.config, source.secrets)
+            runs = runs_of_slot(
+                document, secrets, lambda each: adjusted(replace(each, trigger=Trigger.MANUAL))
+            )
+        _refuse_during_restore(runs.backups[PRIMARY], state, by_default=by_default)
+        return runs
 
     by_person = source.config is not None or source.target is not None
     retry = retry_policy(RetryPolicy, wait) if wait is not None or by_person else None
     with reporter_for(quiet=quiet) as reporter:
-        done, error = run_backup(
-            lambda: _of_class(load(), trigger),
+        done, error = run_backups(
+            load,
             environment=os.environ,
             result_file=result,
             reporter=reporter,
-            last=True,
             retry=retry,
         )
     announce(done)

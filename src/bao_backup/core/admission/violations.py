@@ -54,6 +54,11 @@ def cluster_violations(document: OpenBaoCluster, allowlist: Allowlist) -> tuple[
         found += _below("backup.target", _check_target(backup.target, allowlist))
         if backup.copy is not None:
             found += _below("backup.copy.target", _check_target(backup.copy.target, allowlist))
+        for number, each in enumerate(backup.secondary_targets):
+            field = f"backup.secondaryTargets[{number}]"
+            found += _below(f"{field}.target", _check_target(each.target, allowlist))
+            if each.prune and not allowlist.allows_secret(each.prune.credentials_secret_ref.name):
+                found.append((f"{field}.prune.credentialsSecretRef.name", _SECRET))
         unseal = backup.restore_test.unseal if backup.restore_test else None
         server = backup.drills.server if backup.drills else None
         if server is not None and server.image and not matches(server.image, allowlist.images):

@@ -267,9 +267,9 @@ def check_run_name(cluster: str, digits: str) -> str:
     return _task_run_name(Task.CHECK, cluster, f"-{digits}")
 
 
-def task_run_name(task: Task, cluster: str, slot: datetime) -> str:
-    """The name of a scheduled task's run: `<task>-<cluster>-<YYYYMMDD-HHMMSS>`, shortened if need be."""
-    return _task_run_name(task, cluster, _in_utc(slot).strftime("-%Y%m%d-%H%M%S"))
+def task_run_name(task: Task, cluster: str, slot: datetime, target: str = "") -> str:
+    """The name of a scheduled task's run: `<task>-<cluster>-<YYYYMMDD-HHMMSS>[-<target>]`, shortened."""
+    return _task_run_name(task, cluster, f"{_in_utc(slot):-%Y%m%d-%H%M%S}-{target}".rstrip("-"))
 
 
 def _task_run_name(task: Task, cluster: str, ending: str) -> str:

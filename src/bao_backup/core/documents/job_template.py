@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
 
 from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.target import Target
@@ -44,6 +46,18 @@ def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> I
                 "jobTemplate.volumeMounts",
                 f"expected a mount that {used.path} is in{writable} for provider {used.target.provider}",
             )
+
+
+def template_for(template: JobTemplate, used: Sequence[Target], every: Sequence[Target]) -> JobTemplate:
+    """The template without the mounts that hold one of `every` target, but none that is `used`."""
+
+    def holds(mount: Mapping[str, Any], targets: Sequence[Target]) -> bool:
+        return any(each.path and is_within(each.path, str(mount.get("mountPath"))) for each in targets)
+
+    mounts = tuple(each for each in template.volume_mounts if holds(each, used) or not holds(each, every))
+    gone = {each.get("name") for each in template.volume_mounts} - {each.get("name") for each in mounts}
+    volumes = tuple(each for each in template.volumes if each.get("name") not in gone)
+    return replace(template, volume_mounts=mounts, volumes=volumes)
 
 
 def account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[str, str]]:

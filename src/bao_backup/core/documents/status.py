@@ -50,6 +50,8 @@ class SuccessfulBackup(Value, frozen=True, kw_only=True):
     trigger: Trigger
     #: The folder that the target was; empty for a bucket.
     folder: str = ""
+    #: The fallback target that has it; empty for the primary one.
+    target: str = ""
 
 
 class LatestSnapshot(Value, frozen=True, kw_only=True):
@@ -72,6 +74,15 @@ class StartRun(Value, frozen=True, kw_only=True):
     number: int = 1
     #: A backup that the target has. If the target is empty, its disk is not mounted. Empty: none is known.
     earlier: str = ""
+    #: The fallback target that it writes to; empty for the primary one.
+    target: str = ""
+
+
+class EarlierFailure(Value, frozen=True, kw_only=True):
+    """Why an earlier attempt at the same slot failed."""
+
+    reason: str
+    message: str
 
 
 class Attempt(StartRun, frozen=True, kw_only=True):
@@ -84,6 +95,9 @@ class Attempt(StartRun, frozen=True, kw_only=True):
     counted: bool = False
     #: The time of the next attempt after a failure.
     retry_at: Moment | None = None
+    #: For an attempt into a fallback target: the run that it follows, and how the primary target failed.
+    after: str = ""
+    primary: EarlierFailure | None = None
     #: Whether the slot is finished.
     settled: bool = False
 
@@ -166,6 +180,15 @@ class UpkeepStatus(Value, frozen=True, kw_only=True):
     schedule: ObservedSchedule | None = None
 
 
+class TargetStatus(Value, frozen=True, kw_only=True):
+    """The scheduled work on one of `secondaryTargets`."""
+
+    name: str
+    copy: UpkeepStatus | None = None
+    scrub: UpkeepStatus | None = None
+    prune: UpkeepStatus | None = None
+
+
 class BackupStatus(Value, frozen=True, kw_only=True):
     """`status.backup`. Times, sizes and names come from results, never from the time of observation."""
 
@@ -199,6 +222,9 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     restore_test: UpkeepStatus | None = None
     prune: UpkeepStatus | None = None
     copy: UpkeepStatus | None = None
+    secondary_targets: tuple[TargetStatus, ...] = ()
+    #: The last backup in the primary target, while newer ones are in a fallback target.
+    last_primary_backup: SuccessfulBackup | None = None
     #: When every byte of a stored backup was last read and was right, and when a drill last passed.
     last_verified_time: Moment | None = None
     last_drill_time: Moment | None = None

@@ -11,6 +11,7 @@ from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.health.deadlines import Deadline
 from bao_backup.core.health.finding import Code, Finding, found
 from bao_backup.core.health.remedies import backup_named_in
+from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.preflight import obstacle_of
 from bao_backup.core.reconcile.backup.run_status import FIRST_RETRY
 from bao_backup.core.schedule.cron import Schedule
@@ -80,6 +81,8 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
         since, message = condition.last_transition_time, condition.message
         if condition.type == "KeysProven":
             yield found(Code.KEYS_NOT_PROVEN, since, message)
+        elif condition.type == PRIMARY_WORKS:
+            yield found(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
         # A backup that succeeded later has proven the configuration, and no check would say so.
         elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
             yield found(Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason)

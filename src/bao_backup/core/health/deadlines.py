@@ -9,7 +9,7 @@ from typing import NamedTuple
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.reconcile.backup.upkeep import UpkeepSpec
+from bao_backup.core.reconcile.backup.upkeep_table import UpkeepSpec
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
 

@@ -12,7 +12,7 @@ from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.fleet import ClusterHealth
 from bao_backup.core.health.objectives import Subject, judge_objectives
-from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
+from bao_backup.core.reconcile.backup.upkeep_table import UPKEEP, Upkeep
 
 
 class Absence(Enum):
@@ -26,7 +26,7 @@ class Absence(Enum):
 
 _OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
 #: Each good backup reports on these anew.
-_OF_RESULTS = _OF_RETENTION | {Code.INVENTORY_DROPPED, Code.KEYS_NOT_PROVEN}
+_OF_RESULTS = _OF_RETENTION | {Code.INVENTORY_DROPPED, Code.KEYS_NOT_PROVEN, Code.PRIMARY_TARGET_FAILING}
 _OF_UPKEEP = {f"{kind.event}{end}": kind for kind in UPKEEP for end in ("Failed", "Overdue")}
 _SUBJECTS: dict[str, Subject] = {
     Code.BACKUP_OVERDUE: Subject.BACKUP,
@@ -35,8 +35,8 @@ _SUBJECTS: dict[str, Subject] = {
 }
 
 
-def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime) -> Absence:
-    """Why the cluster lacks the finding that began at `since`."""
+def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime, about: str = "") -> Absence:
+    """Why the cluster lacks the finding that began at `since`, and has the subject `about`."""
     document = cluster.read_document()
     if document is None:
         return Absence.UNKNOWN
@@ -45,6 +45,8 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
         return Absence.REPAIRED
     if backup is None:
         return Absence.UNWATCHED
+    if about and code in _OF_UPKEEP:  # a secondary target
+        return _absence_at(_OF_UPKEEP[code].at(about), code, since, backup, cluster.status)
     # Without the grace of a schedule that was just resumed.
     objectives = judge_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
     subject = _SUBJECTS.get(code)
@@ -58,6 +60,14 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
     else:
         repaired = _is_repaired(code, since, cluster.status)
     return Absence.REPAIRED if repaired else Absence.UNKNOWN
+
+
+def _absence_at(
+    kind: Upkeep, code: str, since: datetime, backup: BackupSpec, status: BackupStatus
+) -> Absence:
+    if kind.spec(backup) is None:
+        return Absence.UNWATCHED
+    return Absence.REPAIRED if _upkeep_is_repaired(kind, code, since, status) else Absence.UNKNOWN
 
 
 def _is_watched(code: str, backup: BackupSpec) -> bool:
@@ -85,7 +95,7 @@ def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
 
 
 def _upkeep_is_repaired(kind: Upkeep, code: str, since: datetime, status: BackupStatus) -> bool:
-    succeeded = (getattr(status, kind.field) or UpkeepStatus()).last_success_time is not None
+    succeeded = (kind.status_in(status) or UpkeepStatus()).last_success_time is not None
     # A status that is older than the finding was not lost, so the deadline has really moved.
     return succeeded or (code.endswith("Overdue") and (status.first_seen or since) < since)
 

@@ -43,6 +43,7 @@ class Code(StrEnum):
     BACKUP_OVERDUE = "BackupOverdue"
     BACKUP_ARCHIVED = "BackupArchived"
     BACKUP_FAILING = "BackupFailing"
+    PRIMARY_TARGET_FAILING = "PrimaryTargetFailing"
     CREDENTIAL_EXPIRING = "CredentialExpiring"
     BACKUPS_MISSING = "BackupsMissing"
     INVENTORY_DROPPED = "InventoryDropped"
@@ -90,6 +91,9 @@ CODES = {
     Code.BACKUP_OVERDUE: CodeFacts(_CRITICAL, "resolve the other findings, then run bao-backup trigger"),
     Code.BACKUP_ARCHIVED: CodeFacts(_CRITICAL, "let the bucket's rule archive later, then take a backup"),
     Code.BACKUP_FAILING: CodeFacts(_EITHER, "run bao-backup check, and follow its advice"),
+    Code.PRIMARY_TARGET_FAILING: CodeFacts(
+        _WARNING, "repair the primary target, then run bao-backup trigger"
+    ),
     Code.CREDENTIAL_EXPIRING: CodeFacts(_EITHER, "replace the credential, then run bao-backup trigger"),
     Code.BACKUPS_MISSING: CodeFacts(_WARNING, "check the bucket's lifecycle rules, and who may delete"),
     Code.INVENTORY_DROPPED: CodeFacts(_WARNING, "see the loss with bao-backup diff; restore, or accept it"),
@@ -175,14 +179,30 @@ def found(
 
 
 def failure(
-    code: Code, since: datetime, work: str, reason: str, message: str, *, urgent: bool = False
+    code: Code,
+    since: datetime,
+    work: str,
+    reason: str,
+    message: str,
+    *,
+    urgent: bool = False,
+    subject: str = "",
 ) -> Finding:
     """The finding that work failed. Damage and `urgent` work are critical, where the code can be."""
     damaged = is_damage(code, reason)
     critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
-    what = "a stored backup is damaged" if damaged else f"the last {work} failed"
+    found_by = f", says the {work}" if subject else ""
+    what = f"a stored backup is damaged{found_by}" if damaged else f"the last {work} failed"
     causes = _damaged_backups(message) if damaged else ()
-    return found(code, since, f"{what}; {reason}: {message}", critical=critical, reason=reason, causes=causes)
+    return found(
+        code,
+        since,
+        f"{what}; {reason}: {message}",
+        critical=critical,
+        reason=reason,
+        causes=causes,
+        subject=subject,
+    )
 
 
 def _damaged_backups(message: str) -> Iterator[str]:

@@ -11,7 +11,7 @@ from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
 from bao_backup.core.health.deadlines import upkeep_deadline
 from bao_backup.core.health.finding import Code, Finding, failure, found
 from bao_backup.core.health.objectives import SUBJECT_OF_TASK, Objective, Subject
-from bao_backup.core.reconcile.backup.upkeep import UPKEEP, Upkeep
+from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, kinds_of
 from bao_backup.core.text import time_in_words
 
 
@@ -28,20 +28,22 @@ def upkeep_findings(
 ) -> UpkeepFindings:
     """The findings of each kind that has a schedule or an objective."""
     findings = UpkeepFindings([], [])
-    for kind in UPKEEP:
-        spec, known = kind.spec(backup), getattr(status, kind.field) or UpkeepStatus()
+    for kind in kinds_of(backup, status):
+        spec, known = kind.spec(backup), kind.status_in(status) or UpkeepStatus()
         condition = status.condition(kind.condition)
         if spec is not None and condition and condition.status == "False" and condition.reason != "Overdue":
             code = Code(f"{kind.event}Failed")
             since = condition.last_transition_time
-            findings.failed.append(failure(code, since, kind.task, condition.reason, condition.message))
-        if (subject := SUBJECT_OF_TASK.get(kind.task)) and subject in objectives:
+            findings.failed.append(
+                failure(code, since, kind.words, condition.reason, condition.message, subject=kind.target)
+            )
+        if not kind.target and (subject := SUBJECT_OF_TASK.get(kind.task)) and subject in objectives:
             findings.overdue.append(_overdue(kind, subject, objectives[subject], scheduled=spec is not None))
         elif spec is not None:
             expected = Objective(
                 known.last_success_time, upkeep_deadline(spec, backup.time_zone, known, begun)
             )
-            findings.overdue.append(_overdue(kind, kind.task, expected, scheduled=True))
+            findings.overdue.append(_overdue(kind, kind.words, expected, scheduled=True))
     return findings
 
 
@@ -52,4 +54,4 @@ def _overdue(kind: Upkeep, what: str, objective: Objective, *, scheduled: bool) 
         message = f"the last {what} succeeded at {start}; the next one was expected by {end}"
     if not scheduled:
         message += f"; the document has an objective for it, but schedules no {kind.task}"
-    return found(Code(f"{kind.event}Overdue"), objective.deadline.end, message)
+    return found(Code(f"{kind.event}Overdue"), objective.deadline.end, message, subject=kind.target)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.health.finding import Code, Finding, failure, found
+from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.expiry import is_due
 
@@ -26,6 +28,13 @@ def run_findings(command: str, result: Result) -> Iterator[Finding]:
         yield failure(FAILURES[command], at, command, result.reason, result.message, urgent=True)
     if command != "backup":
         return
+    for each in result.failed_targets:
+        if not result.target:
+            work = f"copy to the target {each.name}"
+            yield failure(Code.COPY_FAILED, at, work, each.reason, each.message, subject=each.name)
+        elif each.name == PRIMARY:
+            message = describe_fallback(result.target, each.reason, each.message)
+            yield found(Code.PRIMARY_TARGET_FAILING, at, message, reason=each.reason)
     if result.retention is not None and result.retention.failed:
         yield found(Code.RETENTION_FAILED, at, result.retention.failed[0])
     if result.shrunk:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
+from itertools import combinations
 
 from msgspec.structs import replace
 
@@ -139,10 +140,14 @@ def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
         yield "restoreTest.server.image", "expected an image with bao or vault, which a drill starts"
     yield from login_problems(backup.auth)
     targets = {"target": backup.target}
+    targets |= {
+        f"secondaryTargets[{n}].target": each.target for n, each in enumerate(backup.secondary_targets)
+    }
     if backup.copy is not None:
         targets["copy.target"] = backup.copy.target
-        if _changes_identity(backup.target, backup.copy.target):
-            yield "copy.target.workloadIdentity", "expected the same as of target: all runs share it"
+    for (first, one), (field, other) in combinations(targets.items(), 2):
+        if _changes_identity(one, other) or (first != "target" and _changes_identity(other, one)):
+            yield f"{field}.workloadIdentity", f"expected the same as of {first}: all runs share it"
     used = [UsedTarget(f"{field}.path", target) for field, target in targets.items()]
     yield from template_problems(template, used)
     for field, target in targets.items():

@@ -11,8 +11,10 @@ from msgspec.structs import asdict, replace
 
 from bao_backup.core.catalog.scrub import ReadingGoal
 from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import CaSecret, ConnectionSpec
+from bao_backup.core.documents.secondary import COPY, PRIMARY
 from bao_backup.core.documents.signing import SIGNING_KEY
 from bao_backup.core.documents.upkeep import DrillServer
 from bao_backup.core.errors.configuration import DocumentError, Problem
@@ -23,6 +25,7 @@ from bao_backup.core.run.settings import (
     DEFAULT_TOKEN_FOLDER,
     DrillSettings,
     RunSettings,
+    SecondaryRules,
 )
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
@@ -72,7 +75,7 @@ def files_on_this_machine(document: OpenBaoCluster, secrets: str) -> SecretFiles
     certificate = connection.client_cert_secret_ref if connection else None
     signing = backup.signing if backup else None
     unseal = backup.drills.unseal if backup and backup.drills else None
-    copies = backup.copy.target if backup and backup.copy else None
+    copies = backup.secondaries[-1].target if backup and backup.secondaries else None
     own_login = f"{secrets}/{login.secret if login else ''}"
     return SecretFiles(
         ca=f"{secrets}/{ca.name}/{ca.key}" if ca else "",
@@ -113,6 +116,7 @@ def run_settings(document: OpenBaoCluster, files: SecretFiles, *, audience: str 
         trusted_keys=backup.trusted_keys,
         inventory_drop_percent=backup.inventory_drop_percent,
         deadline_seconds=own_deadline(backup.active_deadline_seconds),
+        has_fallback=bool(backup.fallback_names),
     )
 
 
@@ -142,14 +146,27 @@ def with_reading_goal(settings: RunSettings, document: OpenBaoCluster) -> RunSet
 
 
 def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFiles) -> RunSettings:
-    """The settings with the second target, if the document has one. Copies keep their keys."""
-    copy = document.spec.backup.copy if document.spec.backup else None
-    if copy is None:
+    """The settings with the document's last secondary target, if it has one. Copies keep their keys."""
+    backup = document.spec.backup
+    if backup is None or not backup.secondaries:
         return settings
-    target = replace(copy.target, path_prefix=settings.target.path_prefix)
-    credentials = CredentialFiles(folder=files.copies if target.credentials_secret else "")
+    return with_copies_to(settings, backup, backup.secondaries[-1].name, files.copies)
+
+
+def with_copies_to(settings: RunSettings, backup: BackupSpec, name: str, secret_folder: str) -> RunSettings:
+    """The settings with this target as the place for copies. Raises ConfigurationError."""
+    there = backup.at(name)
+    credentials = CredentialFiles(folder=secret_folder if there.target.credentials_secret else "")
+    rules = SecondaryRules(
+        name=name,
+        policy=there.policy,
+        prunes=there.run_policy is not None and name != PRIMARY,
+        fallback=name in (PRIMARY, *backup.fallback_names),
+    )
     return replace(
-        settings, copies=BackupLocation(target=target, credentials=credentials, prefix=settings.prefix)
+        settings,
+        copies=BackupLocation(target=there.target, credentials=credentials, prefix=settings.prefix),
+        secondary=None if backup.copy and name == COPY else rules,
     )
 
 

@@ -39,6 +39,14 @@ class RetentionOutcome(Value, frozen=True, kw_only=True):
         return len(self.failed) + self.more_failed
 
 
+class TargetFailure(Value, frozen=True, kw_only=True):
+    """Why one target did not take a backup, or its copy."""
+
+    name: str
+    reason: str
+    message: str
+
+
 class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The JSON result of an executor. As a termination message, it has at most 3,500 bytes."""
 
@@ -75,6 +83,9 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: For a backup: its store, and how many backups the cluster's folder has after retention. 0: unknown.
     location: str = ""
     stored: int = 0
+    #: For a backup from cron: the fallback target that has it, and the targets that failed.
+    target: str = ""
+    failed_targets: tuple[TargetFailure, ...] = ()
     #: For a restore: the key of the safety backup.
     safety_key: str = ""
     #: For a restore: the standbys that answer with old policies and mounts until they are restarted.

@@ -89,6 +89,8 @@ def follow_request(
     # A slot's attempt may have taken the place of the request's by now, even one that began earlier.
     if run is None and handled == request and attempt and attempt.trigger is not Trigger.SCHEDULED:
         run = attempt
+    if run and attempt and attempt.target and (attempt.slot, attempt.trigger) == (run.slot, run.trigger):
+        run = attempt  # a fallback target has taken over
     if run is None:
         return RequestState.LOST if annotation in ("", handled) else RequestState.OPEN, None
     if good is not None and good.key == run.key:

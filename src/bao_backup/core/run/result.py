@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.errors.base import BaoBackupError, printable
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
+from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.server.nodes import StaleStandbys
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
@@ -247,3 +248,11 @@ def _cut(text: str, size: int) -> str:
 def _size(text: str) -> int:
     """The size of the text in JSON, without quotes, in bytes."""
     return len(msgspec.json.encode(text)) - 2
+
+
+def may_blame_target(result: Result) -> bool:
+    """Whether another target may take a backup that failed. Not if the server failed, or after a signal."""
+    of_server = {each.exit_code for each in (LoginError, LeaderError, SnapshotError)}
+    return not (
+        result.succeeded or result.exit_code in of_server or result.reason == InterruptedRunError.reason
+    )

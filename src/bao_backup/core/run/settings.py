@@ -30,6 +30,18 @@ class DrillSettings(RestoreTestSpec, frozen=True, kw_only=True, forbid_unknown_f
     """What the document says of drills. A run refuses fields that it does not know."""
 
 
+class SecondaryRules(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """What a copy must know of one of `secondaryTargets`."""
+
+    name: str
+    #: None: it keeps everything.
+    policy: RetentionPolicy | None = None
+    #: Whether the copy applies the policy. Otherwise runs with other credentials do.
+    prunes: bool = False
+    #: Whether it may have backups that the primary target never had.
+    fallback: bool = False
+
+
 class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings that an executor needs. They hold no secret."""
 
@@ -64,6 +76,9 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     reading_goal: ReadingGoal | None = None
     #: For copies: the second place.
     copies: BackupLocation | None = None
+    secondary: SecondaryRules | None = None
+    #: Whether another target takes the backup if this one fails. Then a silent store is given up soon.
+    has_fallback: bool = False
     #: A backup is marked if a mount lost more than this share of its entries. 100: never.
     inventory_drop_percent: int = DEFAULT_DROP_PERCENT
     deadline_seconds: float = DEFAULT_DEADLINE

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.upkeep import RestoreTestSpec, ScrubSpec
 
 #: How long a check may take, and how long it waits for a leader: a new cluster may not be initialised yet.
@@ -52,9 +53,26 @@ def command_of(task: Task, backup: BackupSpec) -> TaskCommand:
             return TaskCommand(("copy", "--timeout", f"{seconds}s", *newest), seconds + MARGIN)
 
 
-def document_for(task: Task | None, document: OpenBaoCluster) -> OpenBaoCluster:
-    """The document as this task needs it: to prune, with the credentials that may delete."""
+def document_for(task: Task | None, document: OpenBaoCluster, target: str = "") -> OpenBaoCluster:
+    """The document as one run needs it. A run gets the Secrets of what is left in it.
+
+    Args:
+        task: None for a backup.
+        document: the whole document.
+        target: the secondary target that the run works on, copies to, or falls back to. Empty: none.
+    """
     backup = document.spec.backup
-    if task is not Task.PRUNE or backup is None:
+    if backup is None:
         return document
-    return replace(document, spec=replace(document.spec, backup=backup.as_pruner()))
+    if task is Task.COPY and target:
+        chosen = tuple(each for each in backup.secondaries if each.name == target)
+        backup = replace(backup.at(PRIMARY), secondary_targets=chosen)
+    elif task is Task.COPY:
+        backup = replace(backup, secondary_targets=())
+    elif target:
+        alone = backup.at(target)
+        later = backup.secondary_targets[backup.target_names.index(target) :] if task is None else ()
+        backup = replace(alone, secondary_targets=tuple(each for each in later if each.fallback))
+    if task is Task.PRUNE:
+        backup = backup.as_pruner()
+    return replace(document, spec=replace(document.spec, backup=backup))

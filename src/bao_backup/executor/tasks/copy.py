@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from itertools import chain
+
+from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.retention import plan_retention
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import Selection, newest_good
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
@@ -16,8 +21,10 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
+from bao_backup.core.run.settings import RunSettings, SecondaryRules
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks import prune
 from bao_backup.executor.tasks.verdicts import collect_verdicts, result_of_verdicts
 from bao_backup.flows.backup.first_run import missing
 from bao_backup.flows.catalog.copy import (
@@ -32,7 +39,9 @@ from bao_backup.flows.catalog.holds.release import pass_on_releases
 from bao_backup.flows.catalog.sharing import describe_sharing
 from bao_backup.flows.catalog.verify import VerifiedBackup
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.impatient import open_impatiently
 from bao_backup.flows.transfer.pipeline import limited
+from bao_backup.wiring import store_of_location
 
 
 @dataclass(frozen=True)
@@ -42,6 +51,8 @@ class CopyOrder:
     selected: SelectedBackups
     second: OpenTarget
     selection: Selection
+    #: None: the second target has no rules that are known here.
+    rules: SecondaryRules | None = None
 
 
 @dataclass(frozen=True)
@@ -67,6 +78,20 @@ class Copied:
     left_out: int
     #: How many were not copied completely, because they are in an archive tier.
     archived: int = 0
+    #: How many good backups have no copy because they are older than the selection.
+    too_old: int = 0
+
+
+def open_second(settings: RunSettings | None, environment: Mapping[str, str] | None = None) -> OpenTarget:
+    """Open the secondary target of these settings. Raises ConfigurationError if there is none."""
+    location = settings.copies if settings else None
+    if settings is None or location is None:
+        hint = "give --into URL, or set spec.backup.secondaryTargets in the document"
+        raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
+    opening = partial(store_of_location, location, environment)
+    # Other targets wait for their turn.
+    store = open_impatiently(opening, location.target) if settings.secondary else opening()
+    return OpenTarget(store, location.target, location.credentials)
 
 
 def check_same_keys(selected: SelectedBackups, url: str) -> None:
@@ -78,7 +103,7 @@ def check_same_keys(selected: SelectedBackups, url: str) -> None:
         raise ConfigurationError(f"copy to {url}", why, hint=f"leave {prefix} out of --into")
 
 
-def plan(order: CopyOrder, _context: RunContext) -> CopyPlan:
+def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
     """List both targets. Raises ConfigurationError if they are the same."""
     selected, second = order.selected, order.second
     if not second.target.provider.facts.remote and second.store.location == selected.store.location:
@@ -87,10 +112,28 @@ def plan(order: CopyOrder, _context: RunContext) -> CopyPlan:
     backups = selected.backups()
     if is_same_place(selected.store, second.store, backups, copies):
         raise _same_place(second)
-    if not backups and (newest := newest_good(copies)):
-        raise missing(selected.store, selected.prefix, newest[0].key)
-    warnings = tuple(_describe_newer_copy(selected, second, backups, copies))
-    return CopyPlan(backups, with_shrunk(order.selection.of(backups), backups, copies), copies, warnings)
+    warnings: tuple[str, ...] = ()
+    if not (order.rules and order.rules.fallback):  # a fallback has backups of its own
+        if not backups and (newest := newest_good(copies)):
+            raise missing(selected.store, selected.prefix, newest[0].key)
+        warnings = tuple(_describe_newer_copy(selected, second, backups, copies))
+    wanted = order.selection.of(backups)
+    if order.rules and order.rules.policy:
+        wanted = _kept_there(wanted, copies, order.rules.policy, context.clock.now())
+    return CopyPlan(backups, with_shrunk(wanted, backups, copies), copies, warnings)
+
+
+def _kept_there(
+    wanted: Sequence[StoredBackup], copies: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime
+) -> tuple[StoredBackup, ...]:
+    """The backups without those that the second target's policy would delete at once."""
+    late = missing_copies(wanted, copies)
+    keys = {each.key for each in late}
+    # A lock would only delay the deletion of a copy that nobody wants.
+    rules = replace(policy, locked_for=None)
+    planned = plan_retention([*late, *(each for each in copies if each.key not in keys)], rules, now)
+    dropped = keys & {each.backup.key for each in planned.dropped}
+    return tuple(each for each in wanted if each.key not in dropped)
 
 
 def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
@@ -130,7 +173,29 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         count = count_in_words(len(archived), "archived backup")
         held += (f"left out: {count}, as {max(archived)}; bao-backup verify KEY prints how to thaw one",)
     verdicts = [each for each in verdicts if each.key not in archived]
-    return Copied(second.location, verdicts, error, (*planned.warnings, *held), left_out, len(archived))
+    if error is None and order.rules and order.rules.prunes:
+        error = _prune(order, order.rules, context)
+    since = order.selection.since
+    too_old = sum(
+        since is not None and each.taken < since for each in missing_copies(planned.backups, copies)
+    )
+    return Copied(
+        second.location, verdicts, error, (*planned.warnings, *held), left_out, len(archived), too_old
+    )
+
+
+def _prune(order: CopyOrder, rules: SecondaryRules, context: RunContext) -> BaoBackupError | None:
+    """Apply the second target's retention, by what that target alone holds. Returns why that failed."""
+    first = order.selected
+    there = SelectedBackups(order.second, first.namespace, first.name, trusted=first.trusted)
+    pruning = prune.PruneOrder(there, rules.policy)
+    try:
+        done = prune.execute(pruning, prune.plan(pruning, context), context)
+    except BaoBackupError as error:
+        return error
+    if done.outcome.dropped_count:
+        context.reporter.report(f"retention in the target {rules.name}: {done.summary}")
+    return done.error
 
 
 def _describe_left_out(count: int) -> str:
@@ -147,6 +212,8 @@ def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
         message += f" good ones; {_describe_left_out(done.left_out)}"
     if done.archived:
         message += f", except {done.archived} archived"
+    if done.too_old:
+        message += f"; left out: {count_in_words(done.too_old, 'backup')} older than maxAge or --since"
     return result_of_verdicts(
         done.verdicts,
         reason="BackupsCopied",

@@ -159,7 +159,7 @@ class Dispatcher:
         self, key: Key, since: datetime, cluster: ClusterHealth | None, now: datetime
     ) -> State | None:
         if cluster is not None:
-            return _ENDINGS[absence_of(key.code, since, cluster, now)]
+            return _ENDINGS[absence_of(key.code, since, cluster, now, key.subject)]
         if key.cluster:
             member = self._ledger.roster.get(key.cluster)
             return None if member is not None and not member.announced else State.REMOVED

@@ -10,6 +10,7 @@ from bao_backup.adapters.kubernetes.manifests.network import network_policy
 from bao_backup.adapters.kubernetes.manifests.owned import Manifest
 from bao_backup.adapters.kubernetes.manifests.work import (
     JobWork,
+    without_other_disks,
     work_of_backup,
     work_of_restore,
     work_of_task,
@@ -45,13 +46,18 @@ def run_objects(document: OpenBaoCluster, run: StartRun, options: JobOptions) ->
     """
     _admit(document, cluster_violations(document, options.allowlist))
     settings = job_settings(document, run, audience=options.audience)
-    return _objects(work_of_backup(document, run, settings), options)
+    shared = _objects(work_of_backup(document, run, settings), options)
+    own = document_for(None, document, run.target)
+    work = work_of_backup(own, run, job_settings(own, run, audience=options.audience))
+    return shared._replace(job=job(without_other_disks(work, document), options))
 
 
-def task_objects(document: OpenBaoCluster, name: str, options: JobOptions, earlier: str = "") -> RunObjects:
+def task_objects(
+    document: OpenBaoCluster, name: str, options: JobOptions, earlier: str = "", target: str = ""
+) -> RunObjects:
     """Make the objects of a task, such as a check: those of a backup, with another command.
 
-    `earlier` is as in `StartTask`.
+    `earlier` and `target` are as in `StartTask`.
     Raises DocumentError that names each field with which no run can work on Kubernetes.
     """
     _admit(document, cluster_violations(document, options.allowlist))
@@ -60,7 +66,7 @@ def task_objects(document: OpenBaoCluster, name: str, options: JobOptions, earli
     shared = _objects(
         work_of_task(document, name, check_settings(document, audience=options.audience)), options
     )
-    document = document_for(task, document)
+    whole, document = document, document_for(task, document, target)
     settings = check_settings(document, audience=options.audience, earlier=earlier)
     if task is Task.DRILL:
         settings = drill_settings(document, settings)
@@ -68,7 +74,9 @@ def task_objects(document: OpenBaoCluster, name: str, options: JobOptions, earli
         settings = with_reading_goal(settings, document)
     if task is Task.COPY:
         settings = copy_settings(document, settings)
-    return shared._replace(job=job(work_of_task(document, name, settings), options))
+    return shared._replace(
+        job=job(without_other_disks(work_of_task(document, name, settings), whole), options)
+    )
 
 
 def restore_objects(

@@ -12,6 +12,7 @@ from bao_backup.core.catalog.names import Task, task_of_run
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.job_template import template_for
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.documents.target import Target
@@ -125,7 +126,7 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
         bao=settings.bao,
         login_secret=_secret_of(document.login),
         targets=(MountedTarget("credentials", settings.target, settings.credentials),),
-        others=(backup.copy.target,) if backup.copy else (),
+        others=tuple(each.target for each in backup.secondaries),
         signing_key=settings.signing_key,
         signing_secret=backup.signing.secret_ref.name if backup.signing else "",
     )
@@ -148,6 +149,13 @@ def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> 
         command=command.arguments,
         drill=_drill_server(backup) if task is Task.DRILL else None,
     )
+
+
+def without_other_disks(work: JobWork, document: OpenBaoCluster) -> JobWork:
+    """The work without the volumes that only the document's other targets need: a dead one blocks a pod."""
+    backup = document.spec.backup
+    every = [backup.target, *(each.target for each in backup.secondaries)] if backup else []
+    return work._replace(template=template_for(work.template, [each.target for each in work.targets], every))
 
 
 def _with_copies(work: JobWork, settings: RunSettings, copies: BackupLocation) -> JobWork:

@@ -23,7 +23,7 @@ from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.reconcile.backup.observed import RecordEvent
-from bao_backup.core.reconcile.backup.upkeep import UPKEEP
+from bao_backup.core.reconcile.backup.upkeep_table import kinds_of
 
 #: Kubernetes deletes events after an hour, so an older one that is missing was not lost.
 KEPT = timedelta(minutes=55)
@@ -118,8 +118,8 @@ def _of_backups(status: BackupStatus) -> Iterator[_Fact]:
 
 
 def _of_upkeep(status: BackupStatus) -> Iterator[_Fact]:
-    for kind in UPKEEP:
-        work: UpkeepStatus = getattr(status, kind.field) or UpkeepStatus()
+    for kind in kinds_of(None, status):
+        work = kind.status_in(status) or UpkeepStatus()
         if active := work.active:
             yield _Fact(active.started_at, f"{kind.event}Started", active.name)
         if (last := work.last) and last.outcome == "Passed":

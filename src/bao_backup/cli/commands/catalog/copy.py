@@ -10,19 +10,20 @@ import click
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.commands.catalog.verify import print_verdicts
 from bao_backup.cli.selection.backups import time_options
-from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_target, select_backups
+from bao_backup.cli.selection.cluster import ClusterSelection, secrets_beside, selection_options
+from bao_backup.cli.selection.target import SelectedBackups, open_target, select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.resolve.local import settings_of_copy
 from bao_backup.core.resolve.overrides import copies_with
-from bao_backup.executor.tasks.copy import CopyOrder, check_same_keys
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.executor.tasks.copy import CopyOrder, check_same_keys, open_second
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import COPY
 from bao_backup.flows.catalog.verify import VerifyVerdict
 from bao_backup.terminal.output import output_option, print_message, quiet_option, result_option
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import store_of_location
 
 EPILOG = """\b
 Examples:
@@ -41,8 +42,8 @@ If the first target is lost, all commands work with the secondary one:
 @output_option
 @click.option(
     "--into",
-    metavar="URL",
-    help="The secondary target, in the form of --target. Default: that of spec.backup.copy in the document.",
+    metavar="URL|NAME",
+    help="Where copies go: in the form of --target, or a target of the document. Default: its secondary one.",
 )
 @click.option(
     "--into-credentials",
@@ -67,16 +68,29 @@ def copy_command(
 ) -> int:
     """Copy the good backups of a cluster into a secondary target, where they are missing or damaged.
 
-    Each backup is verified on the way, and keeps its key, its receipt and its signature. No backup is
-    deleted. The `maxAge` of the document's `copy` applies unless --into, --since or --until is given.
+    Each backup is verified on the way, and keeps its key, its receipt and its signature. Only the `retention`
+    of one of `secondaryTargets` deletes backups. The `maxAge` of `copy` applies unless --into, --since or
+    --until is given.
     """
 
     def load() -> CopyOrder:
         selected = select_backups(source)
+        if into is not None and (":" in into or "/" in into or selected.spec is None):
+            check_same_keys(selected, into)
+            return CopyOrder(
+                selected, open_target(ClusterSelection(target=into, credentials=into_credentials)), selection
+            )
+        if into_credentials is not None:
+            hint = "give --into URL, or put the target's Secret into the folder of --secrets"
+            raise ConfigurationError("copy backups", "--into-credentials needs --into", hint=hint)
         wanted = selection if into else copies_with(selected.spec, selection, datetime.now(UTC))
         if wanted != selection and not quiet:
             print_message("spec.backup.copy.maxAge leaves older backups out; --since copies them, too")
-        return CopyOrder(selected, _open_second(selected, into, into_credentials), wanted)
+        settings = _settings_for(selected, into, source)
+        second = open_second(settings)
+        for warning in second.target.warnings:
+            print_message(f"warning: {warning}")
+        return CopyOrder(selected, second, wanted, settings.secondary if settings else None)
 
     with reporter_for(quiet=quiet) as reporter:
         done, ended = run_task(
@@ -94,25 +108,16 @@ def copy_command(
     return print_verdicts(done.verdicts, done.error, possible, output=output, quiet=quiet)
 
 
-def _open_second(selected: SelectedBackups, url: str | None, credentials: Path | None) -> OpenTarget:
-    """Open the secondary target. Raises ConfigurationError if there is none."""
-    if url is None and credentials is not None:
-        hint = "give --into URL, or put the Secret of spec.backup.copy into the folder of --secrets"
-        raise ConfigurationError("copy backups", "--into-credentials needs --into", hint=hint)
-    return _second_of_document(selected) if url is None else _second_of_url(selected, url, credentials)
-
-
-def _second_of_document(selected: SelectedBackups) -> OpenTarget:
-    location = selected.settings.copies if selected.settings else None
-    if location is None:
-        hint = "give --into URL, or set spec.backup.copy in the document"
-        raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
-    for warning in location.target.warnings:
-        print_message(f"warning: {warning}")
-    return OpenTarget(store_of_location(location), location.target, location.credentials)
-
-
-def _second_of_url(selected: SelectedBackups, url: str, credentials: Path | None) -> OpenTarget:
-    """The target of this URL. Copies get the same keys there."""
-    check_same_keys(selected, url)
-    return open_target(ClusterSelection(target=url, credentials=credentials))
+def _settings_for(
+    selected: SelectedBackups, name: str | None, source: ClusterSelection
+) -> RunSettings | None:
+    """The settings with the document's target of this name, or else with its one secondary target."""
+    settings, spec = selected.settings, selected.spec
+    if settings is None or spec is None or source.config is None:
+        return settings
+    if name is not None:
+        return settings_of_copy(settings, spec, name, secrets_beside(source.config, source.secrets))
+    if spec.copy is None and len(spec.secondaries) > 1:
+        hint = f"give --into with one of {', '.join(spec.target_names[1:])}"
+        raise ConfigurationError("copy backups", "the document has several secondary targets", hint=hint)
+    return settings

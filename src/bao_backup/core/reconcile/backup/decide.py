@@ -11,9 +11,8 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.names import backup_key, cluster_prefix, restore_run_name, run_name, short_id
-from bao_backup.core.documents.status import LOCK_HOLDER, Attempt, OperationLock, StartRun
-from bao_backup.core.errors.base import InternalError
+from bao_backup.core.catalog.names import restore_run_name
+from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock, StartRun
 from bao_backup.core.reconcile.backup.clock_correction import correct_clock
 from bao_backup.core.reconcile.backup.config_check import settle_check
 from bao_backup.core.reconcile.backup.document_status import (
@@ -26,6 +25,7 @@ from bao_backup.core.reconcile.backup.due_run import (
     accepted_requests,
     due_run,
     is_accepted,
+    new_attempt,
     requested_run,
     schedule_stopped,
 )
@@ -46,7 +46,6 @@ from bao_backup.core.reconcile.backup.preflight import HEALTH_UNKNOWN, describe_
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_ended import settle_runs
 from bao_backup.core.reconcile.backup.upkeep import settle_upkeep
-from bao_backup.core.run.request import kind_of_trigger
 
 #: How soon to try a blocked slot again, when nothing happens before; and how soon to see whether a run
 #: that was started exists.
@@ -139,23 +138,7 @@ def _try_to_start(current: Round, due: DueRun) -> datetime | None:
 
 
 def _start(current: Round, due: DueRun) -> None:
-    document, name = current.document, current.observed.name
-    if document is None or document.spec.backup is None:
-        raise InternalError(f"start a run of {name}", "its document is not valid, or asks for no backups")
-    prefix = cluster_prefix(document.spec.backup.target.path_prefix, current.observed.namespace, name)
-    digits = short_id(current.observed.uid + current.observed.secret, due.slot, due.number)
-    attempt = Attempt(
-        name=run_name(name, due.slot, due.number),
-        key=backup_key(prefix, due.slot, digits, kind_of_trigger(due.trigger)),
-        slot=due.slot,
-        trigger=due.trigger,
-        number=due.number,
-        counted=due.counted,
-        accepted=current.now,
-        folder=document.spec.backup.target.path,
-        # Anyone who asks for a run accepts the folder as it is.
-        earlier=current.known_backup if due.trigger is Trigger.SCHEDULED else "",
-    )
+    attempt = replace(new_attempt(current, due.slot, due.trigger, due.number), counted=due.counted)
     before = current.status.attempt
     waits = due.trigger is not Trigger.SCHEDULED and before is not None and not before.settled
     current.change(

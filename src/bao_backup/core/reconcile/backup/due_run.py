@@ -5,13 +5,14 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.names import run_name, short_id
+from bao_backup.core.catalog.names import backup_key, cluster_prefix, run_name, short_id
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.observed import Gate, Observed
 from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.run.request import trigger_of_request
+from bao_backup.core.run.request import kind_of_trigger, trigger_of_request
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value
 
@@ -89,7 +90,7 @@ def requested_run(current: Round) -> DueRun | None:
     return DueRun(
         slot=moment,
         trigger=trigger_of_request(request),
-        number=_first_free_number(current, moment),
+        number=first_free_number(current, moment),
         request=request,
     )
 
@@ -118,7 +119,7 @@ def due_run(current: Round, schedule: Schedule) -> DueRun | None:
         return DueRun(
             slot=slot,
             trigger=Trigger.SCHEDULED,
-            number=_first_free_number(current, slot),
+            number=first_free_number(current, slot),
             give_up_at=deadline_of_slot(current.document, slot),
         )
     attempt = current.status.attempt
@@ -127,13 +128,13 @@ def due_run(current: Round, schedule: Schedule) -> DueRun | None:
     return DueRun(
         slot=attempt.slot,
         trigger=attempt.trigger,
-        number=_first_free_number(current, attempt.slot, attempt.number + 1),
+        number=first_free_number(current, attempt.slot, attempt.number + 1),
         counted=attempt.counted,
         give_up_at=give_up_at(current.observed, attempt),
     )
 
 
-def _first_free_number(current: Round, slot: datetime, number: int = 1) -> int:
+def first_free_number(current: Round, slot: datetime, number: int = 1) -> int:
     """The first number from `number` on that no known run has, and not the last good backup either.
 
     That one's run may be forgotten already. Another run with its key would find it, and make no backup.
@@ -150,3 +151,27 @@ def _first_free_number(current: Round, slot: datetime, number: int = 1) -> int:
     ):
         number += 1
     return number
+
+
+def new_attempt(current: Round, slot: datetime, trigger: Trigger, number: int, target: str = "") -> Attempt:
+    """The attempt with this number, into the primary target or into this fallback target."""
+    observed, document = current.observed, current.document
+    if document is None or document.spec.backup is None:
+        raise InternalError(
+            f"start a run of {observed.name}", "its document is not valid, or asks for no backups"
+        )
+    place = document.spec.backup.at(target or PRIMARY).target
+    prefix = cluster_prefix(place.path_prefix, observed.namespace, observed.name)
+    digits = short_id(observed.uid + observed.secret, slot, number)
+    return Attempt(
+        name=run_name(observed.name, slot, number),
+        key=backup_key(prefix, slot, digits, kind_of_trigger(trigger)),
+        slot=slot,
+        trigger=trigger,
+        number=number,
+        accepted=current.now,
+        target=target,
+        folder=place.path,
+        # Anyone who asks for a run accepts the folder as it is.
+        earlier=current.known_backup if trigger is Trigger.SCHEDULED and not target else "",
+    )

@@ -138,6 +138,8 @@ class StartTask(Value, frozen=True, kw_only=True, tag=True):
     name: str
     #: As in `StartRun`.
     earlier: str = ""
+    #: One of `secondaryTargets`; empty for the primary target, and for `spec.backup.copy`.
+    target: str = ""
 
 
 class DeleteRun(Value, frozen=True, kw_only=True, tag=True):

@@ -43,7 +43,7 @@ class Round:
 
         A bucket that was emptied needs new backups; an empty folder may be a disk that is not mounted.
         """
-        last, document = self.status.last_successful_backup, self.document
+        last, document = self.status.last_primary_backup or self.status.last_successful_backup, self.document
         if last is None or not last.folder or document is None or document.spec.backup is None:
             return ""
         return last.key if last.folder == document.spec.backup.target.path else ""

@@ -11,6 +11,7 @@ from bao_backup.core.documents.history import PastSlot, SlotState
 from bao_backup.core.documents.status import LOCK_HOLDER, Attempt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.due_run import deadline_of_slot, give_up_at, schedule_stopped
+from bao_backup.core.reconcile.backup.fallback import fall_back, record_target, with_primary_failure
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
 from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 from bao_backup.core.reconcile.backup.round import Round
@@ -44,8 +45,10 @@ def _follow(current: Round, attempt: Attempt) -> None:
         _fail(current, attempt, "AnotherManager", f"another manager has a run of the name {run.name}")
     elif run.state is RunState.FINISHED:
         if run.result is not None and run.result.succeeded:
+            record_target(current, attempt, run.result)
             record_success(current, attempt, run.result)
-        else:
+        elif not fall_back(current, attempt, run.result):
+            run = replace(run, result=with_primary_failure(attempt, run.result))
             record_failed_run(current, attempt, run, give_up_at(current.observed, attempt))
 
 
@@ -58,6 +61,9 @@ def _start_again(current: Round, attempt: Attempt) -> None:
         return
     if document.spec.backup is None:
         current.change(attempt=replace(attempt, settled=True))
+        return
+    if attempt.target and attempt.target not in document.spec.backup.fallback_names:
+        _record_not_started(current, attempt, "RunLost", f"{attempt.target} is no fallback target any more")
         return
     if blocked := _blocked_since(current.observed, attempt):
         _record_not_started(current, attempt, *blocked)

@@ -57,13 +57,23 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
             raft_index=result.raft_index,
             trigger=attempt.trigger,
             folder=attempt.folder,
+            target=attempt.target,
         ),
     )
-    message = f"{result.key} is stored and proven"
+    message = f"{result.key} is stored and proven" + (
+        f" in the target {attempt.target}" if attempt.target else ""
+    )
     current.set_condition("BackupReady", "True", "BackupSucceeded", message, since=result.finished)
     size, took = size_in_words(result.size), duration_in_words(result.finished - result.started)
     current.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {took}", *result.warnings)))
     record_checks(current, result)
+    if attempt.target:
+        # The conditions are about the primary target. A fallback may add a loss, and never ends one.
+        if result.shrunk:
+            _record_inventory(current, result)
+        return
+    if before is not None and before.target:
+        before = current.observed.status.last_primary_backup
     _record_move(current, result, before)
     _record_keys(current, result)
     _record_inventory(current, result)

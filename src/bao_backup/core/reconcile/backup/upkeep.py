@@ -1,36 +1,26 @@
 """Scheduled work beside the backups: when it starts, and what its end means.
 
-Each kind is a row of `UPKEEP`. Its runs hold no lock and block no backup. A cluster has one of them at a
-time. To add a kind:
-
-1. `spec.backup.<field>`: a part with the properties of `UpkeepSpec` (`core.documents.backup`), and a field
-   `<field>: UpkeepStatus` in `BackupStatus`.
-2. `core.catalog.names.Task`: its name, and `core.run.tasks`: the command that carries it out, a row of
-   `executor.tasks.table`.
-3. A row in `UPKEEP`.
-
-The managers, the metrics, the condition, the events and the CRD follow.
+`upkeep_table` has the kinds. Their runs hold no lock and block no backup. A cluster has one at a time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import datetime, timedelta
-from typing import NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import Task, task_run_name
 from bao_backup.core.catalog.scrub import NOTHING_READ
-from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import ActiveUpkeep, FinishedUpkeep, ObservedSchedule, UpkeepStatus
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_checks
+from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, UpkeepSpec, kinds_of
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
 
@@ -38,83 +28,12 @@ from bao_backup.core.schedule.cron import Schedule
 LOST_AFTER = timedelta(minutes=5)
 #: How soon to check whether another run has ended.
 REQUEUE_AFTER = timedelta(seconds=60)
+#: How soon to repeat a copy that failed, if it has no schedule.
+RETRY_COPY_AFTER = timedelta(minutes=15)
 #: A success that is valid until the second slot after it is valid at least so long.
 LEAST_VALID = timedelta(days=1)
 #: The existing operator's limits for `restoreTest`.
 _LONGEST_REASON, _LONGEST_MESSAGE = 64, 512
-
-
-class UpkeepSpec(Protocol):
-    """The document's settings for one kind."""
-
-    @property
-    def schedule(self) -> str:
-        """When it is due. Empty: by the number of backups."""
-        ...
-
-    @property
-    def every_successful_backups(self) -> int:
-        """After how many backups it is due. 0: by its schedule."""
-        ...
-
-    @property
-    def valid_for(self) -> timedelta | None:
-        """How long one success speaks for the backups. None: until the second slot after it."""
-        ...
-
-
-class Upkeep(NamedTuple):
-    """One kind of scheduled work."""
-
-    task: Task
-    spec: Callable[[BackupSpec], UpkeepSpec | None]
-    #: The field of `BackupStatus`.
-    field: str
-    #: The condition: "True" while the last success speaks for the backups.
-    condition: str
-    #: The first part of events' reasons: "Scrub" gives ScrubStarted, ScrubCompleted and ScrubFailed.
-    event: str
-    #: The first part of the metrics' names.
-    metric: str
-
-
-UPKEEP = (
-    Upkeep(
-        task=Task.SCRUB,
-        spec=lambda backup: backup.scrub,
-        field="scrub",
-        condition="BackupsVerified",
-        event="Scrub",
-        metric="openbao_backup_scrub",
-    ),
-    Upkeep(
-        task=Task.DRILL,
-        # Without `server` it is the existing operator's, which carries it out by itself.
-        spec=lambda backup: (
-            backup.restore_test if backup.restore_test and backup.restore_test.server else None
-        ),
-        field="restore_test",
-        condition="RestoreProven",
-        event="Drill",
-        metric="openbao_backup_drill",
-    ),
-    Upkeep(
-        task=Task.PRUNE,
-        spec=lambda backup: backup.prune,
-        field="prune",
-        condition="BackupsPruned",
-        event="Prune",
-        metric="openbao_backup_prune",
-    ),
-    Upkeep(
-        task=Task.COPY,
-        spec=lambda backup: backup.copy,
-        field="copy",
-        condition="BackupsCopied",
-        event="Copy",
-        metric="openbao_backup_copy",
-    ),
-)
 
 
 def settle_upkeep(current: Round) -> list[datetime]:
@@ -122,16 +41,28 @@ def settle_upkeep(current: Round) -> list[datetime]:
 
     While no valid document is in force, runs are followed and none starts.
     """
-    for kind in UPKEEP:
+    kinds = _kinds(current)
+    for kind in kinds:
         _settle_end(current, kind)
     # One runs at a time. The kind that ran longest ago comes first, so that a frequent one keeps none out.
-    in_turn = sorted(UPKEEP, key=lambda kind: _last_end(_status_of(current, kind)))
+    in_turn = sorted(kinds, key=lambda kind: _last_end(_status_of(current, kind)))
     wakes = [_settle_start(current, kind) for kind in in_turn]
     return [wake for wake in wakes if wake is not None]
 
 
+def _kinds(current: Round) -> tuple[Upkeep, ...]:
+    return kinds_of(current.document.spec.backup if current.document else None, current.status)
+
+
 def _status_of(current: Round, kind: Upkeep) -> UpkeepStatus:
-    return getattr(current.status, kind.field) or UpkeepStatus()
+    return kind.status_in(current.status) or UpkeepStatus()
+
+
+def _start_task(current: Round, kind: Upkeep, name: str) -> None:
+    reads_primary = not kind.target or kind.task is Task.COPY
+    current.act(
+        StartTask(name=name, earlier=current.known_backup if reads_primary else "", target=kind.target)
+    )
 
 
 def _spec_of(current: Round, kind: Upkeep) -> UpkeepSpec | None:
@@ -146,12 +77,12 @@ def _last_end(status: UpkeepStatus) -> float:
 def _settle_end(current: Round, kind: Upkeep) -> None:
     status = _status_of(current, kind)
     if current.document is not None and _spec_of(current, kind) is None:
-        if getattr(current.status, kind.field) is not None:
-            current.change(**{kind.field: None})
+        if kind.status_in(current.status) is not None:
+            current.status = kind.put_into(current.status, None)
             current.remove_condition(kind.condition)
     elif status.active is not None:
         followed = _follow(current, kind, status, status.active)
-        current.change(**{kind.field: followed})
+        current.status = kind.put_into(current.status, followed)
 
 
 def _settle_start(current: Round, kind: Upkeep) -> datetime | None:
@@ -161,7 +92,7 @@ def _settle_start(current: Round, kind: Upkeep) -> datetime | None:
     status, wake = _start_if_due(current, kind, _status_of(current, kind), document, spec)
     wake = _expire(current, kind, status, _valid_until(status, document, spec), wake)
     if status != UpkeepStatus():
-        current.change(**{kind.field: status})
+        current.status = kind.put_into(current.status, status)
     return wake
 
 
@@ -176,7 +107,11 @@ def _start_if_due(
     slot: datetime | None = None
     if spec.every_successful_backups:
         count = current.status.successful_backups - status.last_backup_count
-        slot = now.replace(microsecond=0) if count >= spec.every_successful_backups else None
+        wake = _retry_at(kind, status)
+        if count >= spec.every_successful_backups or (wake is not None and wake <= now):
+            slot, wake = now.replace(microsecond=0), None
+            if slot == status.last_scheduled_at:  # the name is taken
+                return status, slot + timedelta(seconds=1)
     elif document.spec.backup is not None:
         status, since = _follow_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
         schedule = Schedule.parse(spec.schedule, document.spec.backup.time_zone)
@@ -185,10 +120,12 @@ def _start_if_due(
         return status, wake
     if document.spec.paused or restore_hold(document) or observed.stopping or observed.terminating:
         return status, wake
-    if not observed.upkeep_room or any(_status_of(current, each).active for each in UPKEEP):
+    if kind.target and kind.task is Task.COPY and _primary_fails(current):
+        return status, wake  # there is nothing to read; its next backup makes the copy due
+    if not observed.upkeep_room or any(_status_of(current, each).active for each in _kinds(current)):
         return status, now + REQUEUE_AFTER
-    name = task_run_name(kind.task, observed.name, slot)
-    current.act(StartTask(name=name, earlier=current.known_backup))
+    name = task_run_name(kind.task, observed.name, slot, kind.target)
+    _start_task(current, kind, name)
     current.report(f"{kind.event}Started", name)
     started = replace(
         status,
@@ -197,6 +134,19 @@ def _start_if_due(
         last_backup_count=current.status.successful_backups,
     )
     return started, wake
+
+
+def _retry_at(kind: Upkeep, status: UpkeepStatus) -> datetime | None:
+    """When to repeat a failed copy that follows backups: the next one may be a day away. Damage stays."""
+    last = status.last
+    if kind.task is not Task.COPY or last is None or last.outcome == "Passed" or last.reason in DAMAGE:
+        return None
+    return None if status.active else last.finished_at + RETRY_COPY_AFTER
+
+
+def _primary_fails(current: Round) -> bool:
+    condition = current.status.condition(PRIMARY_WORKS)
+    return condition is not None and condition.status == "False"
 
 
 def _follow_schedule(
@@ -223,7 +173,7 @@ def _follow(current: Round, kind: Upkeep, status: UpkeepStatus, active: ActiveUp
     if run is not None and run.state is RunState.UNFINISHED:
         return status
     if run is None and current.document is not None and current.now < active.started_at + LOST_AFTER:
-        current.act(StartTask(name=active.name, earlier=current.known_backup))
+        _start_task(current, kind, active.name)
         return status
     return _record(current, kind, status, _result_of(run, active, current.now))
 
@@ -256,7 +206,8 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
     status = replace(status, active=None, last=last)
-    record_checks(current, result)
+    if not kind.target:
+        record_checks(current, result)
     if result.succeeded:
         holds = "Unknown" if result.reason == NOTHING_READ else "True"
         current.set_condition(kind.condition, holds, result.reason, result.message, since=result.finished)

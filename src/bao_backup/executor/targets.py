@@ -1,0 +1,141 @@
+"""Executes `backup`. From cron, the first target that works takes it, and the others get copies."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InternalError, InterruptedRunError
+from bao_backup.core.run.outcome import Result, TargetFailure
+from bao_backup.core.run.result import failed, may_blame_target
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
+from bao_backup.executor.frame import run_framed
+from bao_backup.flows.backup.run import RetryPolicy
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.impatient import open_impatiently
+from bao_backup.ports import Reporter, Store
+from bao_backup.wiring import store_of, trusted_keys_of
+
+if TYPE_CHECKING:  # a manager's run reads no document
+    from bao_backup.core.resolve.local import CopyRun, SlotRuns
+
+
+def run_backups(
+    load: Callable[[], RunSettings | SlotRuns],
+    *,
+    environment: Mapping[str, str],
+    result_file: Path | None,
+    reporter: Reporter,
+    retry: RetryPolicy | None,
+) -> RunOutcome:
+    """As `run_backup`, as this process's last work. A manager starts each attempt and each copy itself."""
+
+    def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
+        def attempt(settings: RunSettings) -> RunOutcome:
+            return execute_backup(settings, context, environment, Ports(store=_open_store), retry)
+
+        return (
+            attempt(loaded)
+            if isinstance(loaded, RunSettings)
+            else _everywhere(loaded, attempt, context, environment)
+        )
+
+    return run_framed(
+        load,
+        run,
+        lambda error, started, finished: RunOutcome(failed(error, started=started, finished=finished), error),
+        doing="back up",
+        result_file=result_file,
+        last=True,
+        clock=SystemClock(),
+        reporter=reporter,
+    )
+
+
+def _open_store(settings: RunSettings, environment: Mapping[str, str]) -> Store:
+    opening = partial(store_of, settings, environment)
+    return open_impatiently(opening, settings.target) if settings.has_fallback else opening()
+
+
+def _everywhere(
+    runs: SlotRuns,
+    attempt: Callable[[RunSettings], RunOutcome],
+    context: RunContext,
+    environment: Mapping[str, str],
+) -> RunOutcome:
+    """Each attempt and copy has its own deadline. Once a target has the backup, failures are warnings."""
+    tried: dict[str, RunOutcome] = {}
+    for name, settings in runs.backups.items():
+        context.cancellation.limit(settings.deadline_seconds)
+        result, error = tried[name] = attempt(settings)
+        if not may_blame_target(result):
+            break
+    failures = [_failure(target, each.result) for target, each in tried.items() if each.error]
+    if error is not None:
+        first = tried[PRIMARY]
+        too = (f"the target {each.name} failed, too: {each.message}" for each in failures[1:])
+        return first._replace(result=replace(first.result, warnings=(*too, *first.result.warnings)))
+    if name == PRIMARY:
+        failures += _copy_all(runs.copies, context, environment)
+        warnings = [f"the copy to the target {each.name} failed: {each.message}" for each in failures]
+    else:
+        warnings = [
+            f"the target {each.name} failed, so {name} has the backup: {each.message}" for each in failures
+        ]
+        result = replace(result, target=name)
+    return RunOutcome(
+        replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings)), None
+    )
+
+
+def _copy_all(
+    copies: Mapping[str, CopyRun], context: RunContext, environment: Mapping[str, str]
+) -> Iterator[TargetFailure]:
+    for name, run in copies.items():
+        context.cancellation.limit(run.settings.deadline_seconds)
+        started = context.clock.now()
+        try:
+            result = context.cancellation.wait_for(partial(_copy, run, started, context, environment))
+        except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
+            if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
+                return
+            known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
+            result = failed(known, started=started, finished=context.clock.now())
+        if result is not None and not result.succeeded:
+            yield _failure(name, result)
+
+
+def _copy(
+    run: CopyRun, started: datetime, context: RunContext, environment: Mapping[str, str]
+) -> Result | None:
+    """None if the target's own schedule has had no slot since its newest copy."""
+    from bao_backup.executor.selected import OpenTarget, SelectedBackups
+    from bao_backup.executor.tasks import copy
+
+    settings = run.settings
+    first = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
+    trusted = trusted_keys_of(settings.trusted_keys)
+    selected = SelectedBackups(
+        first, settings.namespace, settings.name, None, trusted, settings.signing_key, settings
+    )
+    order = copy.CopyOrder(selected, copy.open_second(settings, environment), Selection(), settings.secondary)
+    planned = copy.plan(order, context)
+    newest = max((each.modified for each in planned.copies if each.good), default=None)
+    if run.schedule is not None and newest is not None and run.schedule.next_after(newest) > started:
+        return None
+    result = copy.result_of(copy.execute(order, planned, context), started, context.clock.now())
+    context.reporter.report(result.message)
+    return result
+
+
+def _failure(name: str, result: Result) -> TargetFailure:
+    return TargetFailure(name=name, reason=result.reason, message=result.message[:512])
