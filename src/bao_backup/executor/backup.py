@@ -175,7 +175,7 @@ def _finish(
     Failures are only warnings now: the backup has succeeded.
     """
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
-    warnings += tuple(area.loss_in_words for area in watch.lost)
+    warnings += watch.describe_loss(settings)
     backups, fault = _list_backups(settings.prefix, store, taken)
     if sharing := describe_sharing(store, of_one_slot(backups)):
         warnings += (sharing,)

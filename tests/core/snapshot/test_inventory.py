@@ -69,6 +69,12 @@ def test_genuine() -> None:
             Area(name=f"logical/{UUID}/names", entries=20, size=6170),
             Area(name=f"logical/{UUID}/values", entries=20, size=4670),
         ),
+        kinds={
+            "auth/bff3ea64-111c-354c-282f-78f6f19969f7": "approle",
+            "logical/26df1b52-36a9-5ff4-5322-06a794f5067e": "identity",
+            "logical/864c7116-34ee-5418-395b-7579fd02fb08": "cubbyhole",
+            f"logical/{UUID}": "kv2",
+        },
         seal=Seal(type="shamir", shares=1, threshold=1),
         barrier_term=1,
         server_version="2.0.0",

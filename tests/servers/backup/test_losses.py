@@ -1,13 +1,19 @@
-"""Real servers store KV 2 values where the inventory counts them."""
+"""Real servers store KV 2 values, and what expires, where the inventory counts them."""
 
 from __future__ import annotations
 
+import json
+from datetime import UTC, datetime
+from itertools import permutations
+
 import pytest
 from tests.core.snapshot.archives import prove
+from tests.harness.openbao.busy import COUNT
 from tests.harness.openbao.features import wait_for
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 
-from bao_backup.core.snapshot.inventory_change import lost_areas
+from bao_backup.cli.main import main
+from bao_backup.core.snapshot.inventory_change import follow_peaks, lost_areas
 
 pytestmark = pytest.mark.servers
 
@@ -38,3 +44,30 @@ def test_destroyed_values_are_a_loss(cluster_of, name, namespace, tmp_path):
     assert [(each.name.partition("/")[0], each.entries_before, each.entries_after) for each in lost] == [
         ("namespaces" if namespace else "logical", SECRETS, 0)
     ]
+
+
+@pytest.mark.parametrize("name", [OPENBAO, VAULT])
+def test_what_expires_is_not_lost(busy_of, name, capsys):
+    """Not one entry of it counts, in any mount or namespace. The message of a real loss leads to the path."""
+    made = busy_of(name)
+    quiet, busy, expired, lost = (
+        prove(file.read_bytes()).inventory for file in (made.quiet, made.busy, made.expired, made.lost)
+    )
+    for before, after in permutations((quiet, busy, expired), 2):
+        assert lost_areas(before, after, 1) == ()
+        assert follow_peaks((), before, "key", after, datetime.now(UTC)) == ()
+
+    (loss,) = lost_areas(busy, lost, 50)
+    assert ("KV 2 engine: secrets" in loss.loss_in_words, loss.entries_after) == (True, 0)
+    assert (
+        main(["secrets", "list", str(made.busy), "--raw", "--unseal-keys", str(made.keys), "-o", "json"]) == 0
+    )
+    mounts = {each["area"]: each for each in json.loads(capsys.readouterr().out)}
+    assert mounts[loss.name]["path"] == "kv/"
+    types = {"kv2": "kv", "dynamic": "kubernetes"}
+    guessed = {area: types.get(kind, kind) for area, kind in busy.kinds.items()}
+    assert guessed == {area: mounts[area]["type"] for area in guessed}
+    counts = {part.name: part.entries for part in busy.parts}
+    expiring = {"approle", "aws", "cubbyhole", "identity", "kubernetes", "pki", "ssh"}
+    for area, mount in mounts.items():
+        assert (counts.get(f"{area}/passing", 0) >= COUNT) == (mount["type"] in expiring), mount

@@ -9,9 +9,19 @@ mounts and namespaces).
 from __future__ import annotations
 
 import re
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 
 from bao_backup.core.snapshot.contents import Area
+from bao_backup.core.snapshot.mount_kinds import (
+    CUBBYHOLE,
+    NAMES,
+    PASSING,
+    UUID,
+    VALUES,
+    MountKeys,
+    find_cubbyhole,
+)
 
 OTHER = "other"
 #: The maximum number of areas. Further ones count as "other", so that a million mounts need no memory.
@@ -29,18 +39,13 @@ REST = (b"sys/expire/", b"sys/token/", b"sys/", b"core/")
 #: The maximum number of counters. An inventory that needs more has no parts.
 COUNTER_LIMIT = 10_000
 
-_UUID = rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-#: The last words of parts' names: values and names of KV 2, and entries that come and go by themselves.
-VALUES, NAMES, PASSING = "values", "names", "passing"
 #: What stays in a namespace until somebody deletes it.
-_IN_NAMESPACE = re.compile(rb"(?:(?:logical|auth)/%b|sys/policy)/" % _UUID)
-#: Folders of an engine: KV 2 keeps all below a UUID; a cubbyhole has one for each token; PKI's certificates.
-_OF_ENGINE = re.compile(
-    rb"%b/(?:(?P<values>versions/)|(?P<names>metadata/))?"
-    rb"|(?P<passing>[0-9A-Za-z]{24}/|certs/(?=(?:[0-9a-f]{2}[-:]){8}))" % _UUID
-)
-#: AppRole's secret ids.
-_OF_LOGIN = re.compile(rb"(?P<passing>(?:accessor|secret_id)(?:_local)?/)|[^/]+/")
+_IN_NAMESPACE = re.compile(rb"(?:(?:logical|auth)/%b|sys/policy)/" % UUID)
+#: What comes and goes in a namespace: leases, tokens, and users who are locked out.
+_PASSING_IN_NAMESPACE = re.compile(rb"sys/(?:expire|token)/|core/login/")
+#: OpenBao has a record for each local mount.
+_LOCAL_MOUNT = re.compile(rb"(namespaces/%b/)?core/local-mounts/(%b)" % (UUID, UUID))
+_MOUNTS = (b"logical/", b"auth/")
 
 
 class Areas:
@@ -48,9 +53,13 @@ class Areas:
 
     def __init__(self) -> None:
         self._names: set[str] = set()
-        #: By area, mount in a namespace, and kind of entries.
+        #: By area, mount in a namespace, and group of entries.
         self._counts: dict[tuple[str, str, str], list[int]] = {}
         self._has_parts = True
+        #: By the prefix of their namespace, which is empty for the root: its mounts, and the local ones.
+        self._mounts: dict[str, dict[str, MountKeys]] = defaultdict(dict)
+        self._local: dict[str, set[str]] = defaultdict(set)
+        self._locals = 0
 
     def find(self, key: bytes) -> tuple[list[int], bytes]:
         """The counter of `key`.
@@ -59,20 +68,37 @@ class Areas:
             its counts [entries, bytes], to add to; and a prefix: every key that begins with it has
             the same counter (empty when only this key is known to).
         """
+        if (local := _LOCAL_MOUNT.fullmatch(key)) and self._locals < COUNTER_LIMIT:
+            self._locals += 1
+            namespace = (local[1] or b"").decode()
+            self._local[namespace].add(f"{namespace}logical/{local[2].decode()}")
         match = LEAVES.match(key)
         if match is None:
             return self._count(next((prefix for prefix in REST if key.startswith(prefix)), b"")), b""
         area = match.group()
         if not area.startswith(b"namespaces/"):
-            kind, prefix = _kind_of(key, area, len(area))
-            return self._count(area, b"", kind), prefix
+            group, prefix = self._group_of(key, 0, len(area))
+            return self._count(area, b"", group), prefix
         if mount := _IN_NAMESPACE.match(key, len(area)):
-            kind, prefix = _kind_of(key, mount.group(), mount.end())
-            return self._count(area, mount.group(), kind), prefix
-        if key.startswith((b"sys/expire/", b"sys/token/"), len(area)):
-            return self._count(area, b"", PASSING), key[: key.index(b"/", len(area) + len(b"sys/")) + 1]
+            group, prefix = self._group_of(key, len(area), mount.end())
+            return self._count(area, mount.group(), group), prefix
+        if passing := _PASSING_IN_NAMESPACE.match(key, len(area)):
+            return self._count(area, b"", PASSING), key[: passing.end()]
         # The rest is looked at key by key: a namespace may have a seal of its own below core/.
         return self._count(area), b""
+
+    def _group_of(self, key: bytes, start: int, end: int) -> tuple[str, bytes]:
+        """As `MountKeys.group_of`, for the mount that stands between these positions of the key."""
+        if not (key.startswith(_MOUNTS, start) and self._has_parts and self._is_named(key[:end].decode())):
+            return "", key[:end]
+        mounts, name = self._mounts[key[:start].decode()], key[: end - 1].decode()
+        if name not in mounts:
+            mounts[name] = MountKeys(auth=key.startswith(b"auth/", start))
+        return mounts[name].group_of(key, end)
+
+    def _is_named(self, mount: str) -> bool:
+        """Whether the area of this mount has a name of its own, or will get one."""
+        return len(self._names) < AREA_LIMIT or "/".join(mount.split("/")[:2]) in self._names
 
     def _count(self, prefix: bytes, mount: bytes = b"", kind: str = "") -> list[int]:
         name = prefix[:-1].decode("ascii") or OTHER
@@ -88,28 +114,34 @@ class Areas:
         """All areas, sorted by name. Includes "other" if it is not empty."""
         return _summed((area, counts) for (area, _, _), counts in self._counts.items())
 
+    def kinds(self) -> dict[str, str] | None:
+        """The kinds of the mounts, where they are known, by the names of their areas or parts. As `parts`."""
+        if not self._has_parts:
+            return None
+        tokens = Counter[str]()
+        for (area, mount, group), (entries, _) in self._counts.items():
+            if area == "sys/token/id" or (group == PASSING and not mount):
+                tokens[f"{area}/" if group else ""] += entries
+        kinds: dict[str, str] = {}
+        for namespace in self._mounts.keys() | self._local.keys():
+            mounts = self._mounts.get(namespace, {})
+            kinds |= {name: keys.kind for name, keys in mounts.items()}
+            kinds[find_cubbyhole(mounts, self._local.get(namespace, ()), tokens[namespace])] = CUBBYHOLE
+        return {name: kind for name, kind in sorted(kinds.items()) if name and kind and self._is_named(name)}
+
     def parts(self) -> tuple[Area, ...] | None:
         """The mounts in namespaces, and the kinds of entries in all mounts, by name. None: too many."""
+        kinds = self.kinds()
+        if kinds is None:
+            return None
         named: list[tuple[str, list[int]]] = []
-        for (area, mount, kind), counts in self._counts.items():
+        for (area, mount, group), counts in self._counts.items():
             owner = f"{area}/{mount}" if mount else area
+            passing = group == PASSING or group == kinds.get(owner)
             named += [(owner, counts)] if mount else []
-            named += [(f"{owner}/{kind}", counts)] if kind else []
-            named += [(f"{area}/{kind}", counts)] if mount and kind == PASSING else []
-        return _summed(named) if self._has_parts else None
-
-
-def _kind_of(key: bytes, mount: bytes, start: int) -> tuple[str, bytes]:
-    """The kind of a key whose mount ends at `start`, and the prefix of the keys that share it."""
-    if mount.startswith(b"auth/"):
-        folder = _OF_LOGIN.match(key, start)
-        return (folder.lastgroup or "", key[: folder.end()]) if folder else ("", b"")
-    folder = _OF_ENGINE.match(key, start) if mount.startswith(b"logical/") else None
-    if folder is None:
-        return "", key[:start]  # another engine: one look is enough for all of its keys
-    if folder.lastgroup:
-        return folder.lastgroup, key[: folder.end()]
-    return "", key[: key.find(b"/", folder.end()) + 1]
+            named += [(f"{owner}/{group}", counts)] if group in (VALUES, NAMES) else []
+            named += [(f"{each}/{PASSING}", counts) for each in {area, owner}] if passing else []
+        return _summed(named)
 
 
 def _summed(named: Iterable[tuple[str, list[int]]]) -> tuple[Area, ...]:

@@ -71,6 +71,8 @@ class Inventory(Value, frozen=True, kw_only=True):
     #: Counts inside the areas: mounts in namespaces, and mounts' `values`, `names` and `passing` entries.
     #: None: not counted, by an earlier version or because there are too many.
     parts: tuple[Area, ...] | None = None
+    #: The guessed kinds of mounts, such as "pki", by the names of their areas or parts. None: as for `parts`.
+    kinds: dict[str, str] | None = None
     seal: Seal | None = None
     #: The highest barrier key term seen on a value; 0 when none was.
     barrier_term: int = 0

@@ -128,6 +128,7 @@ class InventoryReader:
             size=self._size,
             areas=areas,
             parts=self._areas.parts(),
+            kinds=self._areas.kinds(),
             seal=self._seal,
             barrier_term=int.from_bytes(self._term, "big"),
             server_version=self._version,

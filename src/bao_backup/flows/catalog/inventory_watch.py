@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from shlex import join
 
 from msgspec.structs import replace
 
@@ -19,9 +20,11 @@ from bao_backup.core.catalog.evidence import ShrunkBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.inventory_change import (
     AreaChange,
     Peak,
@@ -60,10 +63,27 @@ class InventoryWatch:
         self._signing_key = signing_key
         #: What the new backup lost.
         self.lost: tuple[AreaChange, ...] = ()
+        #: The key of the last backup that held it.
+        self.previous = ""
         #: Why it was not compared. Empty: it was.
         self.fault = ""
         #: The cluster's backups at the comparison. None: they could not be listed.
         self.backups: tuple[StoredBackup, ...] | None = None
+
+    def describe_loss(self, settings: RunSettings) -> tuple[str, ...]:
+        """Each loss in words, and how to find the paths of its mounts."""
+        if not self.lost:
+            return ()
+        where = [
+            "--target",
+            format_target_url(settings.target),
+            "--cluster",
+            f"{settings.namespace}/{settings.name}",
+        ]
+        command = (
+            f"bao-backup secrets list {join(where)} {self.previous.rpartition('/')[2]} --raw --unseal-keys -"
+        )
+        return (*(area.loss_in_words for area in self.lost), f"the paths of these mounts: {command}")
 
     def compare(self, receipt: Receipt) -> Receipt:
         """Mark the backup if it holds far less. Returns the receipt, which notes that it was compared.
@@ -75,7 +95,7 @@ class InventoryWatch:
         peaks: tuple[Peak, ...] = ()
         try:
             self.backups = catalogue(self._store.list(self._prefix), self._prefix)
-            self.lost, peaks = mark_if_shrunk(
+            self.lost, peaks, self.previous = mark_if_shrunk(
                 self._store,
                 receipt,
                 self.backups,
@@ -97,16 +117,16 @@ def mark_if_shrunk(
     *,
     trusted: Sequence[PublicKey] = (),
     signing_key: SigningKey | None = None,
-) -> tuple[tuple[AreaChange, ...], tuple[Peak, ...]]:
+) -> tuple[tuple[AreaChange, ...], tuple[Peak, ...], str]:
     """Mark a new backup if a mount lost more than `percent` of its entries, at once or since its peak.
 
-    Returns what was lost, and the peaks for the receipt. `backups` are the cluster's, newest first. Raises
-    StorageError.
+    Returns what was lost, the peaks for the receipt, and the key of the last backup before the loss.
+    `backups` are the cluster's, newest first. Raises StorageError.
     """
     now, inventory = receipt.finished, receipt.inventory
     peaks: tuple[Peak, ...] = ()
     if now is None:
-        return (), ()
+        return (), (), ""
     for before in _backups_before(store, receipt, backups, trusted):
         peaks = follow_peaks(before.peaks, before.inventory, before.key, inventory, now)
         at_once = lost_areas(before.inventory, inventory, percent)
@@ -118,10 +138,10 @@ def mark_if_shrunk(
                 attest(store, AttestationKind.SHRUNK, receipt.key, receipt.sha256, shrunk, signing_key)
             # The mark stands for this loss from now on, and so does its acceptance.
             marked = tuple(f"{area.name}/" for area in lost)
-            return lost, tuple(peak for peak in peaks if not _overlaps(f"{peak.name}/", marked))
+            return lost, tuple(peak for peak in peaks if not _overlaps(f"{peak.name}/", marked)), previous
         if before.compared:
             break
-    return (), peaks
+    return (), peaks, ""
 
 
 def _overlaps(name: str, others: Iterable[str]) -> bool:

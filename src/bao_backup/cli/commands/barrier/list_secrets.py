@@ -46,7 +46,8 @@ def list_command(
 ) -> None:
     """List the secrets below PATH, or the policies in sys/policies/acl. Prints no value.
 
-    Without PATH, list the engines: of the selected namespace, or else of all.
+    Without PATH, list the engines: of the selected namespace, or else of all. With --raw, also list the
+    auth methods, and the areas by which `diff` and warnings name them.
     """
     with opening.open(what) as opened:
         snapshot, keyrings, gaps = opened.source, opened.unsealed.keyrings, Gaps()
@@ -58,14 +59,14 @@ def list_command(
                 if below and not found:
                     print_message(f"warning: nothing was found below {path}; check the path")
         else:
-            mounts = _find_mounts(opened, namespace, gaps)
+            mounts = _find_mounts(opened, namespace, gaps, raw=raw)
             with opened.reporter.aside():
-                _print_mounts(mounts, output)
+                _print_mounts(mounts, output, raw=raw)
         report_gaps([(opened, gaps)])
         verify_listed(snapshot)
 
 
-def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps) -> list[Mount]:
+def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps, *, raw: bool) -> list[Mount]:
     """The engines of a namespace and of those below it. Raises SecretNotInBackupError."""
     found = read_mounts(opened.source, opened.unsealed.keyrings, everywhere=True, gaps=gaps)
     gaps.closed = {path for path in gaps.closed if path.startswith(namespace) or namespace.startswith(path)}
@@ -73,17 +74,26 @@ def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps) -> list[Mount
         report_gaps([(opened, gaps)])
         why = f"there is no namespace {namespace}, or its keys were not given"
         raise SecretNotInBackupError("list the engines", why, hint="leave out --namespace to see all")
-    return [each for each in found.mounts if each.namespace.startswith(namespace)]
+    mounts = (*found.mounts, *(found.auth_mounts if raw else ()))
+    return [each for each in mounts if each.namespace.startswith(namespace)]
 
 
-def _print_mounts(mounts: list[Mount], output: str) -> None:
+def _print_mounts(mounts: list[Mount], output: str, *, raw: bool) -> None:
+    areas = [{"area": m.engine_folder.decode().removesuffix("/")} if raw else {} for m in mounts]
+    pairs = list(zip(mounts, areas, strict=True))
     if output == "json":
         print_json(
-            [{"namespace": m.namespace, "path": m.path, "type": m.type, "version": m.version} for m in mounts]
+            [
+                {"namespace": m.namespace, "path": m.path, "type": m.type, "version": m.version} | area
+                for m, area in pairs
+            ]
         )
         return
-    rows = [(m.namespace or "-", m.path, m.type, str(m.version) if m.is_kv else "-") for m in mounts]
-    print_table(("NAMESPACE", "PATH", "ENGINE", "VERSION"), rows)
+    rows = [
+        (m.namespace or "-", m.path, m.type, str(m.version) if m.is_kv else "-", *area.values())
+        for m, area in pairs
+    ]
+    print_table(("NAMESPACE", "PATH", "ENGINE", "VERSION", *["AREA"] * raw), rows)
 
 
 def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now: datetime) -> None:
