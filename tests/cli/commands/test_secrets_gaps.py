@@ -75,6 +75,16 @@ def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None
     assert said in answer.err if said else not answer.err
 
 
+@pytest.mark.parametrize(
+    ("value", "state"), [(None, "no value"), (seal_wrapped(RECORDS[VALUE]), "unreadable")]
+)
+def test_a_diff_shows_what_a_list_shows(secrets: Secrets, value: bytes | None, state: str) -> None:
+    """Also if the metadata is the same. A gap is counted once."""
+    answer = secrets({VALUE: value}, "diff", "--output", "json")
+    rows = [(row["change"], row["path"], row["newState"]) for row in answer.json]
+    assert (rows, "1 record" in answer.err) == ([("changed", "secret/app/7", state)], value is not None)
+
+
 @pytest.mark.parametrize("name", ["get", "diff"])
 @pytest.mark.parametrize("path", [VALUE, METADATA, SALT, MOUNT], ids=["value", "metadata", "salt", "mount"])
 def test_a_damaged_secret_is_not_called_missing_or_unchanged(

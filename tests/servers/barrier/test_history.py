@@ -52,12 +52,19 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
         ask_in(cluster, "team", "PUT", "sys/namespaces/sub", {})
         ask_in(cluster, "team/sub", "PUT", "sys/mounts/secret", {"type": "kv"})
         ask_in(cluster, "team/sub", "PUT", "secret/app", {"a": 1})
+    ask("PUT", "sys/mounts/late", KV2)
+    for name in ("deleted", "destroyed"):
+        wait_for_kv(cluster, f"late/data/{name}", {"password": "superseded"})
     (folder / "old").write_text(cluster.unseal_key)
     yield  # 0
     ask("PUT", "kv/data/app/db", {"data": {"password": "second-value"}})
     ask("DELETE", "here/metadata/early")
     ask("PUT", "secret/plain", {"a": 1.5})
     cluster.policy("web", RULES % "read")
+    for name in ("deleted", "destroyed", "destroyed"):
+        ask("PUT", f"late/data/{name}", {"data": {"password": "rotated"}})
+    ask("DELETE", "late/data/deleted")
+    ask("PUT", "late/destroy/destroyed", {"versions": [3]})
     yield  # 1
     (folder / "new").write_text("\n".join(rekey(cluster, 3, 2)[:2]))
     ask("PUT", "sys/rotate")
@@ -82,6 +89,7 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
             "sys/namespaces/tenant",
             {"seal": 'seal "shamir" {\nshares = 1\nthreshold = 1\n}'},
         )
+    ask("DELETE", "sys/mounts/late")
     yield  # 3
     for name in ("db", "gone"):
         ask("DELETE", f"kv/metadata/app/{name}")
@@ -140,6 +148,12 @@ HISTORIES = {
     "kv/app/soft": ["0 found kv/app/soft 1", "2 deleted kv/app/soft 1", "3 undeleted kv/app/soft 4"],
     "kv/app/gone": ["0 found kv/app/gone 2", "3 destroyed kv/app/gone 2", "4 vanished kv/app/gone 2"],
     "kv/app/new": ["3 appeared kv/app/new 4"],
+    "late/deleted": ["0 found late/deleted 0", "1 deleted late/deleted 2", "3 vanished late/deleted 2"],
+    "late/destroyed": [
+        "0 found late/destroyed 0",
+        "1 destroyed late/destroyed 1",
+        "3 vanished late/destroyed 1",
+    ],
     "secret/plain": ["0 found secret/plain 4"],
     "here": MOVED,
     "there/": MOVED,

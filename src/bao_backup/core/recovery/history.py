@@ -53,7 +53,7 @@ class SecretChange(Value, frozen=True, kw_only=True, omit_defaults=False):
     not_opened: int
     #: The key of the first backup that shows it.
     backup: str
-    #: The key of the newest backup with this value. After a loss: with the last value that was alive.
+    #: The key of the newest backup with this value. After a loss: with the last value.
     restore_from: str | None = None
     note: str = ""
     #: The value, only if it was asked for.
@@ -145,8 +145,21 @@ def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, 
     return None if kind is None else (kind, notes)
 
 
+def find_newer_value(old: SecretState, new: SecretState, metadata: SecretMetadata | None) -> int:
+    """The version with the last value of a lost secret, if only the `new` state's backup has it. Else 0."""
+    if new.state == DELETED:
+        return (new.version or 0) if new.value != old.value else 0
+    kept = [each for each in (metadata.versions if metadata else ()) if not each.destroyed]
+    if new.state != DESTROYED or not kept:
+        return 0
+    newer = not old.created or datetime.fromisoformat(kept[-1].created_time) > datetime.fromisoformat(
+        old.created
+    )
+    return kept[-1].version if newer else 0
+
+
 def find_source(state: SecretState, last: str, alive: str | None) -> str | None:
-    """The backup to restore from. `last` is the newest with this state, `alive` with an earlier live one."""
+    """The backup to restore from. `last` is the newest with this state, `alive` has an earlier value."""
     if state.state == THERE:
         return last
     return alive or (last if state.state == DELETED else None)

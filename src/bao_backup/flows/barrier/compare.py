@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+from collections import Counter
 from collections.abc import Iterator
 from enum import StrEnum
 from itertools import groupby
@@ -125,6 +126,8 @@ class ComparedBackup:
         self.compared = {mount.engine_folder: mount for mount in engines}
         #: Folder of a versioned engine -> its salt, once it was read.
         self._salts: dict[bytes, bytes] = {}
+        #: By the same folders: the versions that the metadata lists, less those that could be decrypted.
+        self.lacking = Counter[bytes]()
 
     def may_hide(self, mount: Mount) -> bool:
         """Whether it may have this engine of the other backup where it cannot be read."""
@@ -141,6 +144,14 @@ class ComparedBackup:
             summary = None if mount is None else self._summarise(mount, path, value)
             if summary is not None:
                 yield summary
+
+    def summaries_again(self) -> Iterator[SecretSummary]:
+        """As `summaries`, without counting any gap twice."""
+        counted, self.gaps = self.gaps, Gaps()
+        try:
+            yield from self.summaries()
+        finally:
+            self.gaps = counted
 
     def read_values(self, wanted: Sorter, *, keep: bool) -> Iterator[tuple[bytes, bytes]]:
         """For each storage path in `wanted` that has a record: its label there, and the encoded value.
@@ -184,12 +195,13 @@ class ComparedBackup:
             metadata = read_secret_metadata(self._keyrings, path, value, self.gaps)
             if metadata is None:
                 return SecretSummary(path, mount, "", 0, None)
+            self.lacking[mount.folder] += sum(not each.destroyed for each in metadata.versions)
             digest = hashlib.sha256(self._keyrings.decrypt(path, value) or b"").digest()
             return SecretSummary(path, mount, metadata.name, metadata.current, digest, metadata.find(0))
         if place == SALT:
             self._salts[mount.folder] = self.gaps.decrypt(self._keyrings, path, value) or b""
         elif place.startswith(VERSIONS):  # equal metadata does not show that the values can be read
-            self.gaps.decrypt(self._keyrings, path, value)
+            self.lacking[mount.folder] -= self.gaps.decrypt(self._keyrings, path, value) is not None
         return None
 
     def value_path(self, secret: SecretSummary) -> bytes:
@@ -223,10 +235,30 @@ def compare_secrets(
         if any(side.is_below(below) for side in sides):
             compared += 1
             if (change := _change(before, after)) is not None:
-                encoded = msgspec.msgpack.encode((change, before, after))
-                found.add(Difference(change, before, after).order, _SUMMARIES + encoded)
+                _add(found, change, before, after)
+    for each in _with_other_stock(old, new, below):
+        _add(found, Change.CHANGED, each.old, each.new)
     _add_values(found, old, new, keep=values)
     return Comparison(Repeatable(lambda: _differences(found)), compared)
+
+
+def _add(found: Sorter, change: Change, before: SecretSummary | None, after: SecretSummary | None) -> None:
+    found.add(
+        Difference(change, before, after).order, _SUMMARIES + msgspec.msgpack.encode((change, before, after))
+    )
+
+
+def _with_other_stock(old: ComparedBackup, new: ComparedBackup, below: str) -> Iterator[Difference]:
+    """Secrets with equal metadata, whose value only one backup has. Reads again if values are missing."""
+    engines, same = {*+old.lacking, *+new.lacking}, Sorter(old.aes)
+    for before, after in _pairs(old.summaries_again(), new.summaries_again()) if engines else ():
+        doubtful = (
+            after is not None and after.digest and after.mount.folder in engines and after.is_below(below)
+        )
+        if doubtful and _change(before, after) is None:
+            _add(same, Change.CHANGED, before, after)
+    _add_values(same, old, new, keep=True)
+    return (each for each in _differences(same) if each.old_value.stock is not each.new_value.stock)
 
 
 def _add_values(found: Sorter, old: ComparedBackup, new: ComparedBackup, *, keep: bool) -> None:

@@ -13,12 +13,13 @@ from msgspec.structs import replace
 
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.recovery.history import (
-    THERE,
+    DELETED,
     BackupTimes,
     ChangeKind,
     SecretChange,
     SecretState,
     find_change,
+    find_newer_value,
     find_source,
     state_of,
 )
@@ -35,7 +36,7 @@ class _Known(NamedTuple):
     #: The JSON of its last change, whose `restore_from` is known only at the next one, and its sort key.
     change: bytes
     order: bytes
-    #: The last backup before that change in which it was alive.
+    #: The backup with its last value, where that is not simply the newest with this state.
     alive: str | None
 
 
@@ -100,8 +101,10 @@ class Timeline:
         if self._last is None:
             kind = ChangeKind.FOUND
         elif old is not None:
-            self._close(old)
-            alive = self._last.key if old.state.state == THERE else old.alive
+            alive = self._close(old)
+            if left := find_newer_value(old.state, state, new.metadata):
+                alive = step.key if state.state != DELETED else None
+                notes += [f"version {left} is left"] if left != state.version else []
         elif folder not in self._engines and not mount.is_policies:
             notes.append("new engine")
         change = self._change(step, kind, state, ", ".join(notes))
