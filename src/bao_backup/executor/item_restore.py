@@ -12,7 +12,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.destinations import find_destination
-from bao_backup.adapters.openbao.recovery.roles import RoleFolder, find_roles
+from bao_backup.adapters.openbao.recovery.logins import Folders, folders_of
+from bao_backup.adapters.openbao.recovery.roles import find_method
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -23,6 +24,9 @@ from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.place import place_of
 from bao_backup.core.recovery.plan import Action, Step
 from bao_backup.core.recovery.roles import (
+    CEL_ROLES,
+    CRLS,
+    ROLE_FOLDERS,
     ROLE_ID,
     beside_original,
     is_auth,
@@ -42,6 +46,8 @@ from bao_backup.flows.recovery.source import read_item, read_items
 from bao_backup.ports.recovery import Destination
 
 _GONE = "the backup's server lists it, and does not return it"
+#: Items by the folder of the API. No list is empty.
+_ByFolder = dict[str, list[Item]]
 
 
 class ItemRequest(NamedTuple):
@@ -110,54 +116,66 @@ class ItemRestore:
             )
             if not request.recursive:
                 secret, item = read_item(source, keyrings, mount, name, request.version, place.name)
-                destination = find_destination(self._session, place, overwrite=request.overwrite)
+                destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
                 return OneRestore(destination, secret, item)
-            destination = find_destination(self._session, place, overwrite=request.overwrite)
+            destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
             items = read_items(source, keyrings, mount, name, warn)
         restore = ManyRestore(destination, keyrings.aes, source.context)
+        if mount.tainted and request.recursive:
+            restore.incomplete = (
+                f"the backup may lack a part of {mount.full_path}: it was being removed or moved"
+            )
+            warn(f"warning: {restore.incomplete}")
         # As for a secret, naming one role asks for it, whatever the server has.
         overwrite = request.overwrite or not request.recursive
         restore.plan(items, overwrite=overwrite, whole_folder=request.recursive)
         return restore
 
     def _roles(
-        self, mount: Mount, name: str, read: Callable[[Mount, str], list[Item]], warn: Callable[[str], None]
-    ) -> tuple[list[Item], RoleFolder]:
-        """The backup's roles, and their destination."""
-        request = self._request
+        self, mount: Mount, name: str, read: Callable[[Mount, str], _ByFolder], warn: Callable[[str], None]
+    ) -> tuple[list[Item], Destination]:
+        """The backup's roles with what restricts them, and their destination."""
+        request, kind = self._request, kind_of(mount.type)
         role = select_role(mount, name, recursive=request.recursive)
         if request.version:
             doing = f"restore {mount.full_path}{name}"
             raise ConfigurationError(doing, "roles have no versions", hint="name an older backup instead")
         place = place_of_roles(mount, role, request.into, request.namespace)
-        destination = find_roles(self._session, place, kind_of(mount.type))
+        engine = find_method(self._session, place, kind)
         if not name:
             warn(f"warning: only the roles of {mount.full_path} are restored, not its configuration")
-        items = read(mount, role)
-        if place.name == role:
-            return items, destination
-        item = replace(items[0], name=place.name)
-        if ROLE_ID in item.data and (destination.read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]:
-            item = beside_original(item, destination.path(role))
-        return [item], destination
+        found, folders, main = read(mount, role), folders_of(self._session, engine, kind), ROLE_FOLDERS[kind]
+        if name:
+            found.pop(CEL_ROLES, None)
+        if not found.keys() - {CRLS}:
+            path = mount.full_path + main
+            hint = f"try an older backup; bao-backup browse ... -- bao list {path} shows its roles"
+            raise SecretNotInBackupError(f"read {path}{role}", "the backup has no such role", hint=hint)
+        if place.name != role:
+            item = replace(found[main][0], name=place.name)
+            if ROLE_ID in item.data and (folders[main].read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]:
+                item = beside_original(item, folders[main].path(role))
+            found[main] = [item]
+        if found.keys() == {main}:
+            return found[main], folders[main]
+        items = [replace(item, name=folder + item.name) for folder in found for item in found[folder]]
+        return items, Folders(self._session, engine, {folder: folders[folder] for folder in (main, *found)})
 
 
 def _read_roles(
     source: SnapshotSource, unsealed: Unsealed, binary: Path | None, mount: Mount, role: str
-) -> list[Item]:
-    """One role, or all of them, by the API of a throwaway server."""
+) -> _ByFolder:
+    """One role or all of them, and all revocation lists, by the API of a throwaway server."""
+    found: _ByFolder = {}
     with serve_backup(source, unsealed, binary) as server:
         connection = ConnectionSpec(addresses=(server.address,))
         access = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN), connect_seconds=30.0)
         with closing(Session(access, server.token)) as session:
-            roles = RoleFolder(session, mount.full_path, kind_of(mount.type))
-            items = []
-            for name in roles.names():
-                source.context.cancellation.raise_if_cancelled()
-                if role in ("", name):
-                    fields = roles.read(name)
-                    items.append(Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True))
-    if not items:
-        hint = f"try an older backup; bao-backup browse ... -- bao list {roles.path('')} shows its roles"
-        raise SecretNotInBackupError(f"read {roles.path(role)}", "the backup has no such role", hint=hint)
-    return items
+            for prefix, folder in folders_of(session, mount.full_path, kind_of(mount.type)).items():
+                for name in folder.names():
+                    source.context.cancellation.raise_if_cancelled()
+                    if role in ("", name) or prefix == CRLS:
+                        fields = folder.read(name)
+                        item = Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True)
+                        found.setdefault(prefix, []).append(replace(item, restricts=prefix == CRLS))
+    return found

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
 import time_machine
+from tests.core.snapshot.archives import prove
 from tests.harness.fixtures import every_server
 from tests.harness.openbao.server_program import VAULT
 from tests.harness.process import wait_until
@@ -57,6 +59,7 @@ def test_a_folder_comes_back_and_newer_work_stays(accident: Accident) -> None:
     done = accident.restore("two/app", "-r")
     assert (done.code, done.out.splitlines()[-1]) == (0, "9 restored")
     assert "two/app itself is not in the folder" in done.err
+    assert "1 other version not restored: see secrets get --version" in done.out
     assert "grün" not in done.out + done.err + dry.out
     assert {name: accident.secret(name) for name in lost} == {name: (*before[name][:2], 1) for name in lost}
     assert accident.read("two/data/app/set")["metadata"]["deletion_time"]
@@ -87,6 +90,32 @@ def test_a_deleted_engine_comes_back(accident: Accident) -> None:
     said = accident.restore("two/", "-r").err
     assert "two/config had max_versions=5 cas_required=true delete_version_after=2880000s" in said
     assert accident.secret("app/db") == before
+
+
+@pytest.mark.parametrize("server_name", [VAULT], indirect=True)
+def test_a_backup_of_an_engine_that_is_being_disabled(accident: Accident) -> None:
+    """It has a part of the secrets. They are restored, and that is no success."""
+    count = 150
+
+    def entries() -> dict[str, int]:
+        accident.back_up()
+        return {area.name: area.entries for area in prove(accident.snapshot.read_bytes()).inventory.areas}
+
+    def is_caught_halfway() -> bool:
+        for number in range(count):
+            accident.ask("PUT", f"one/{number}", {"v": 1})
+        area = f"logical/{accident.read('sys/mounts/one')['uuid']}"
+        with ThreadPoolExecutor(1) as pool:
+            disabling, left = pool.submit(accident.ask, "DELETE", "sys/mounts/one"), count
+            while left == count and not disabling.done():
+                left = entries().get(area, 0)
+        accident.enable("one", 1)
+        return 0 < left < count
+
+    wait_until("a backup in the middle", is_caught_halfway, seconds=300)
+    done = accident.restore("one/", "-r")
+    assert (done.code, done.err.count("it was being removed or moved")) == (1, 2), done.err
+    assert 0 < len(accident.ask("LIST", "one/")["data"]["keys"]) < count
 
 
 def test_a_lower_limit_of_versions_destroys_none(accident: Accident) -> None:
@@ -151,7 +180,9 @@ def test_version_1_and_other_places(accident: Accident) -> None:
     assert accident.secret("copy/db") == accident.secret("single/db") == accident.secret("app/db")
     assert accident.restore("one/app/deep/", "-r", "--into", "two/").code == 0
     assert accident.secret("er/x")[0]["name"] == "app/deep/er/x"
-    assert "the metadata is not restored" in accident.restore("two/app/", "-r", "--into", "one/copy/").out
+    done = accident.restore("two/app/", "-r", "--into", "one/copy/")
+    assert "the metadata is not restored" in done.out
+    assert ("one/ is KV version 1" in done.err, "not one/data/PATH" in done.err) == (True, True)
     assert accident.read("one/copy/db") == VALUE
 
 

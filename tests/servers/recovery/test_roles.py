@@ -1,9 +1,12 @@
 """Roles of real servers: each restored one is compared with what the API returned before."""
 
 import json
+import ssl
 from contextlib import closing
 
 import pytest
+from tests.harness import client
+from tests.harness.http_server import HttpResponse, HttpServer, json_response
 from tests.harness.openbao.logins import TokenIssuer
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.servers.recovery.accident import Accident
@@ -187,3 +190,78 @@ def test_one_role_beside_its_original_in_a_namespace(site):
     assert "its role id is not restored" in step.note
     assert (site.read(f"{path}-old"), site.read(path)["token_policies"]) == (before, ["other"])
     site.ask("DELETE", "sys/namespaces/roles")
+
+
+def test_a_revoked_client_stays_out(site, tmp_path):
+    """The revocation lists come first. If the server refuses one, no certificate is trusted."""
+    node, binary = site.cluster.leader(), ("--server-binary", str(site.cluster.binary))
+    site.ask("PUT", "sys/mounts/clients", {"type": "pki"})
+    root = site.ask(
+        "PUT", "clients/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "9h"}
+    )
+    site.ask("PUT", "clients/roles/any", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    lists, logins = {}, {}
+    for name in ("empty", "stolen", "good"):
+        lists[name] = node.request("GET", "clients/crl/pem").body.decode()
+        issued = site.ask("PUT", "clients/issue/any", {"common_name": name})["data"]
+        (tmp_path / name).write_text(f"{issued['certificate']}\n{issued['private_key']}")
+        logins[name] = ssl.create_default_context(cafile=site.cluster.ca_file)
+        logins[name].load_cert_chain(tmp_path / name)
+        if name == "stolen":
+            site.ask("PUT", "clients/revoke", {"serial_number": issued["serial_number"]})
+    site.ask("DELETE", "sys/mounts/clients")
+
+    def logs_in(name):
+        return client.request("POST", f"{node.url}/v1/auth/staff/login", context=logins[name]).status == 200
+
+    with HttpServer(lambda _: HttpResponse(200, lists["empty"])) as publisher:
+        site.ask("PUT", "sys/auth/staff", {"type": "cert"})
+        site.ask("PUT", "auth/staff/certs/all", {"certificate": root["data"]["certificate"]})
+        bodies = {
+            "empty": {"crl": lists["empty"]},
+            "fetched": {"url": publisher.url},
+            "old": {"crl": lists["good"]},
+        }
+        for name, body in bodies.items():
+            site.ask("PUT", f"auth/staff/crls/{name}", body)
+        assert (logs_in("good"), logs_in("stolen")) == (True, False)
+        site.back_up()
+        site.ask("DELETE", "sys/auth/staff")
+        site.ask("PUT", "sys/auth/staff", {"type": "cert"})
+        site.ask("PUT", "auth/staff/crls/old", bodies["empty"])
+        use_token(site, {f"auth/staff/{each}/*": ["read", "update", "list"] for each in ("certs", "crls")})
+
+        refusal = json_response(400, {"errors": []})
+        with site.front(lambda request, forward: refusal if "/old" in request.path else forward()) as front:
+            refused = site.restore("auth/staff/certs/all", *binary, to=front.url)
+        assert (refused.code, site.read("auth/staff/certs/all")) == (1, None), refused.err
+        done = site.restore("auth/staff/", "-r", "-o", "json", *binary)
+        actions = {
+            "certs/all": "create",
+            "crls/old": "create",
+            "crls/empty": "unchanged",
+            "crls/fetched": "unchanged",
+        }
+        assert (done.code, done.plan) == (
+            0,
+            {f"auth/staff/{name}": action for name, action in actions.items()},
+        )
+        assert site.read("auth/staff/crls/fetched")["cdp"]["url"] == publisher.url
+        assert (logs_in("good"), logs_in("stolen")) == (True, False)
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_cel_roles_come_back_with_their_method(site):
+    """Also if it has no other role."""
+    site.ask("PUT", "sys/auth/people", {"type": "jwt"})
+    path, program = (
+        "auth/people/cel/role/web",
+        {"variables": [{"name": "a", "expression": "1"}], "expression": "false"},
+    )
+    site.ask("PUT", path, {"cel_program": program, "bound_audiences": "web", "clock_skew_leeway": 0})
+    before = site.read(path)
+    site.back_up()
+    site.ask("DELETE", path)
+    use_token(site, {"auth/people/role/*": ["list"], "auth/people/cel/role/*": ["read", "update", "list"]})
+    done = site.restore("auth/people/", "-r", "-o", "json", "--server-binary", str(site.cluster.binary))
+    assert (done.code, done.plan, site.read(path)) == (0, {path: "create"}, before), done.err

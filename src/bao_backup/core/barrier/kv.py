@@ -103,12 +103,13 @@ class Secret:
     """A secret's value and metadata. Printing it shows no value."""
 
     def __init__(
-        self, data: dict[str, Any], state: VersionState | None = None, settings: dict[str, Any] | None = None
+        self, data: dict[str, Any], state: VersionState | None = None, metadata: SecretMetadata | None = None
     ) -> None:
-        """`state` and `settings`: of a versioned engine only."""
+        """`state` and `metadata`: of a versioned engine only."""
         self.data = data
         self.state = state
-        self.settings = settings or {}
+        self.metadata = metadata
+        self.settings = metadata.settings if metadata else {}
 
     @property
     def custom(self) -> dict[str, str] | None:

@@ -46,6 +46,8 @@ class Mount(Value, frozen=True, kw_only=True):
     folder: bytes
     #: Whether an external plugin served it.
     external: bool = False
+    #: Whether the server was removing or moving it, or its namespace.
+    tainted: bool = False
 
     @property
     def is_kv(self) -> bool:
@@ -92,6 +94,7 @@ class _Entry(msgspec.Struct):
     options: dict[str, Any] | None = None
     namespace_id: str = ""
     running_sha256: str = ""
+    tainted: bool = False
 
 
 class _Table(msgspec.Struct):
@@ -100,6 +103,7 @@ class _Table(msgspec.Struct):
 
 class _Namespace(msgspec.Struct):
     path: str
+    tainted: bool = False
 
 
 class MountCollector:
@@ -107,6 +111,7 @@ class MountCollector:
 
     def __init__(self) -> None:
         self._namespaces = {b"": ""}
+        self._tainted = {b"": False}
         self._entries: list[tuple[bytes, _Entry]] = []
         self._auth_entries: list[tuple[bytes, _Entry]] = []
 
@@ -124,7 +129,8 @@ class MountCollector:
         try:
             if name.startswith(_NAMESPACES):
                 folder = b"namespaces/" + name[len(_NAMESPACES) :] + b"/"
-                self._namespaces[folder] = msgspec.json.decode(text, type=_Namespace).path
+                namespace = msgspec.json.decode(text, type=_Namespace)
+                self._namespaces[folder], self._tainted[folder] = namespace.path, namespace.tainted
             elif name in _TABLES or name in _AUTH_TABLES:
                 found = msgspec.json.decode(text, type=_Table).entries or []
                 # Vault Enterprise has the mounts of all namespaces in one table, and their data elsewhere.
@@ -185,6 +191,7 @@ class MountCollector:
             version=2 if versioned else 1,
             folder=folder,
             external=bool(entry.running_sha256),
+            tainted=entry.tainted or self._tainted[prefix],
         )
 
 

@@ -28,6 +28,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     unreadable: bool = False
     #: For the plan, such as what cannot be restored of it.
     note: str = ""
+    #: Whether it limits what other items allow. No other is written before all of these are.
+    restricts: bool = False
 
     def __repr__(self) -> str:
         """Only the name."""

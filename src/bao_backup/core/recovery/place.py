@@ -22,6 +22,8 @@ class Place(NamedTuple):
     engine: str = ""
     #: What to do if the engine is not there.
     hint: str = ""
+    #: The KV version of the backup's engine.
+    version: int = 1
 
     @property
     def path(self) -> str:
@@ -69,7 +71,7 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
         engine = f"{before}/{POLICIES}"[1:]
         path = engine + rest.lower()  # as servers do
     folder, slash, last = path.rpartition("/")
-    return Place(namespace, folder + slash, last, engine, hint)
+    return Place(namespace, folder + slash, last, engine, hint, mount.version)
 
 
 def _check(into: str) -> None:

@@ -14,6 +14,8 @@ APPROLE, CERT, ROLE_ID = "approle", "cert", "role_id"
 AUTH = "auth/"
 #: The type of an auth method -> the folder of its roles in the API.
 ROLE_FOLDERS = {APPROLE: "role/", "kubernetes": "role/", "jwt": "role/", CERT: "certs/"}
+#: The folders of revocation lists, and of the CEL roles that only OpenBao has.
+CRLS, CEL_ROLES = "crls/", "cel/role/"
 #: Servers return these beside their successors, `token_policies` and so on, if a role was written with them.
 _ALIASES = frozenset({"policies", "ttl", "max_ttl", "period", "num_uses", "bound_cidrs", "bound_cidr_list"})
 #: Fields that only one product has, and whose default is not empty.

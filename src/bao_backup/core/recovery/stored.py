@@ -8,6 +8,7 @@ from typing import Any
 from bao_backup.core.barrier.kv import SecretMetadata, VersionState
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
+from bao_backup.core.text import count_in_words
 
 _NO_VALUE = "the backup has no readable value"
 
@@ -23,16 +24,19 @@ def secret_item(
         return Item(name, absent=f"version {state.version} was {state.describe(taken)} in the backup")
     if fields is None:
         return Item(name, absent=_NO_VALUE, unreadable=True)
-    return living_item(name, fields, metadata.settings if metadata else {}, state)
+    return living_item(name, fields, metadata, state)
 
 
 def living_item(
-    name: str, fields: dict[str, Any], settings: dict[str, Any], state: VersionState | None
+    name: str, fields: dict[str, Any], metadata: SecretMetadata | None, state: VersionState | None
 ) -> Item:
     """A version of a secret that is to be restored, even if it was deleted."""
-    note = "only OpenBao keeps metadata_cas_required" if "metadata_cas_required" in settings else ""
+    settings, versions = (metadata.settings, metadata.versions) if metadata else ({}, ())
+    notes = ["only OpenBao keeps metadata_cas_required"] if "metadata_cas_required" in settings else []
+    if others := sum(each != state and not each.destroyed for each in versions):
+        notes.append(f"{count_in_words(others, 'other version')} not restored: see secrets get --version")
     created, ends = (state.created_time, state.deletion_time) if state else ("", "")
-    return Item(name, fields, settings, created, ends, note=note)
+    return Item(name, fields, settings, created, ends, note="; ".join(notes))
 
 
 def engine_settings(text: bytes) -> str:

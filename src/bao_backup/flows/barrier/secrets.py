@@ -115,7 +115,7 @@ def read_secret(
     elif record is not None:
         data = read_value(keyrings, record, gaps, versioned=metadata is not None)
     if data is not None:
-        return Secret(data, state, metadata.settings if metadata else None)
+        return Secret(data, state, metadata)
     if metadata is None or (state is not None and not state.destroyed):
         raise_for_gaps(source, gaps, doing)
     raise _missing(doing, mount, name, metadata, version)

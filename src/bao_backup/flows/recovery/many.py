@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 
 import msgspec
 
@@ -52,6 +52,7 @@ class ManyRestore:
         path: of the folder at the server.
         counts: how many steps of the plan have each action.
         destructive: how many writes of the plan destroy something at the server.
+        incomplete: why the backup may lack items, if that is known. Then `write` fails after its writes.
         written: the number of items that are written so far.
         refused: the first items that were to be written and are not, each with the reason as its note.
     """
@@ -68,6 +69,10 @@ class ManyRestore:
         self._refusals = 0
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0)
         self.destructive = 0
+        self.incomplete = ""
+        #: The writes of items that restrict, and the first such item that cannot be restored.
+        self._restrictions: list[tuple[Item, Found]] = []
+        self._unreadable_restriction = ""
         self.written = 0
         self.refused: list[Step] = []
 
@@ -88,7 +93,11 @@ class ManyRestore:
                 notes += [found.loss, found.warning, item.note]
                 self.destructive += bool(found.loss)
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
-            if action.writes:
+            if item.restricts and item.unreadable:
+                self._unreadable_restriction = item.name
+            if found is not None and action.writes and item.restricts:
+                self._restrictions.append((item, found))
+            elif action.writes:
                 self._writes.add(name, msgspec.json.encode((item, found)))
             compared += 1
             self._report(f"{compared:,} compared with the server")
@@ -112,7 +121,11 @@ class ManyRestore:
 
     def check_rights(self) -> None:
         """Raise SecretNotWrittenError if the token lacks a right for any write of the plan."""
-        needed = (right for write in self._each_write() for right in self._destination.rights(*write))
+        needed = (
+            right
+            for write in chain(self._restrictions, self._each_write())
+            for right in self._destination.rights(*write)
+        )
         named, count = list[str](), 0
         while rights := [*dict.fromkeys(islice(needed, _RIGHTS_AT_ONCE))]:
             self._context.cancellation.raise_if_cancelled()
@@ -127,12 +140,14 @@ class ManyRestore:
             )
 
     def write(self) -> None:
-        """Carry out the plan. An item that the server refuses does not stop the others.
+        """Carry out the plan. An item that the server refuses stops the others only if it restricts.
 
         Raises SecretNotWrittenError at the end if an item that was alive in the backup is left out.
         """
         try:
-            in_parallel(self._write, self._each_write(), self._count, self._context.cancellation)
+            in_parallel(self._write, self._restrictions, self._count, self._context.cancellation)
+            if not (self._refusals or self._unreadable_restriction):
+                in_parallel(self._write, self._each_write(), self._count, self._context.cancellation)
         except BaoBackupError as error:
             hint = f"{self._done}; {_AGAIN}"
             raise type(error)(error.doing, error.why, hint=hint) from None
@@ -144,6 +159,10 @@ class ManyRestore:
         if unreadable := self.counts[Action.UNREADABLE]:
             why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; try another backup for the rest")
+        if self.incomplete:
+            raise SecretNotWrittenError(
+                doing, self.incomplete, hint=f"{self._done}; try the backup before it"
+            )
 
     @property
     def _done(self) -> str:

@@ -34,7 +34,7 @@ def read_item(
     secret = read_secret(source, keyrings, mount, name, version)
     if mount.is_policies:
         return secret, policy_item(new_name, secret.data, source.context.clock.now())
-    return secret, living_item(new_name, secret.data, secret.settings, secret.state)
+    return secret, living_item(new_name, secret.data, secret.metadata, secret.state)
 
 
 def read_items(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import msgspec
 
 from bao_backup.adapters.openbao.recovery.kv import PlainFolder, VersionedFolder
@@ -21,8 +23,10 @@ class _Engine(msgspec.Struct):
     options: dict[str, str] | None = None
 
 
-def find_destination(session: Session, place: Place, *, overwrite: bool) -> Destination:
-    """The server's folder at this place. Its engine may have another version than the backup's.
+def find_destination(
+    session: Session, place: Place, warn: Callable[[str], None], *, overwrite: bool
+) -> Destination:
+    """The server's folder at this place. `warn` is told if its engine has another version than the backup's.
 
     Raises SecretNotWrittenError if no KV engine would get the secrets. It is the call of `kv put`.
     """
@@ -52,6 +56,14 @@ def find_destination(session: Session, place: Place, *, overwrite: bool) -> Dest
     if not place.folder.startswith(engine):
         raise SecretNotWrittenError(doing, "it names an engine, and no secret", hint=f"write {engine}")
     folder = place.folder.removeprefix(engine)
-    if (found.options or {}).get("version") == "2":
+    version = 2 if (found.options or {}).get("version") == "2" else 1
+    if version != place.version:
+        old, new = (f"{engine}{'data/' * (each == 2)}PATH" for each in (place.version, version))
+        upgrade = f"; bao kv enable-versioning {engine} upgrades it" if version == 1 else ""
+        warn(
+            f"warning: {engine} is KV version {version}, and the backup's engine is version {place.version}: "
+            f"applications and policies need {new}, not {old}{upgrade}"
+        )
+    if version == 2:
         return VersionedFolder(session, engine, folder, overwrite=overwrite, blind=bool(place.name))
     return PlainFolder(session, engine, folder)

@@ -14,6 +14,7 @@ from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
 from bao_backup.core.recovery.roles import (
     APPROLE,
     AUTH,
+    CEL_ROLES,
     CERT,
     ROLE_FOLDERS,
     ROLE_ID,
@@ -27,13 +28,13 @@ from bao_backup.core.recovery.roles import (
 class RoleFolder(ServerFolder):
     """The roles of the auth method at `engine`, which is of this `kind`. They have no check-and-set."""
 
-    def __init__(self, session: Session, engine: str, kind: str) -> None:
-        super().__init__(session, engine, ROLE_FOLDERS[kind])
+    def __init__(self, session: Session, engine: str, kind: str, folder: str = "") -> None:
+        super().__init__(session, engine, folder or ROLE_FOLDERS[kind])
         self._kind = kind
 
     def names(self) -> Iterator[str]:
         """The names of all roles."""
-        return iter(self._session.list(self.path("")))
+        return iter(self._session.list(self.path(""), optional=self._folder == CEL_ROLES))
 
     def read(self, name: str) -> dict[str, Any] | None:
         """The fields of a role, with the role id of an AppRole. None if there is no such role."""
@@ -55,8 +56,8 @@ class RoleFolder(ServerFolder):
         return Found(Presence.SAME, state)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """Servers ask for `update` also for a new certificate."""
-        creates = found.presence is Presence.MISSING and self._kind != CERT
+        """Servers ask for `update` also for a new certificate or CEL role."""
+        creates = found.presence is Presence.MISSING and self._kind != CERT and self._folder != CEL_ROLES
         return [Right(self.path(item.name), "create" if creates else "update")]
 
     def write(self, item: Item, found: Found) -> str:
@@ -75,8 +76,8 @@ class RoleFolder(ServerFolder):
         return f"the server has stored it with other {', '.join(changed)}" if changed else ""
 
 
-def find_roles(session: Session, place: Place, kind: str) -> RoleFolder:
-    """The server's roles at this place. Raises SecretNotWrittenError unless its method is of this kind."""
+def find_method(session: Session, place: Place, kind: str) -> str:
+    """The path of the auth method at this place. Raises SecretNotWrittenError unless it is of this kind."""
     doing = f"find the auth method of {place.path} at {session.address}"
     path = place.path.removeprefix(place.namespace)
     reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
@@ -94,4 +95,4 @@ def find_roles(session: Session, place: Place, kind: str) -> RoleFolder:
     roles = RoleFolder(session, engine, kind)
     if place.folder != roles.path("") and (place.folder != engine or f"{place.path}/" == roles.path("")):
         raise SecretNotWrittenError(doing, "it is not the path of roles", hint=f"write {roles.path('')}")
-    return roles
+    return engine

@@ -67,15 +67,16 @@ class Session:
         self._client.close()
 
     def read(self, path: str, *, optional: bool = False) -> dict[str, Any] | None:
-        """The data at a path. None if there is nothing, or if it is `optional` and the token may not read it.
+        """The data at a path. None if there is nothing.
 
+        An `optional` path may also be unknown to the server, or denied to the token.
         Raises SecretNotWrittenError.
         """
         return self._get("read", path, "", optional=optional)
 
-    def list(self, path: str) -> Sequence[str]:
-        """The keys in a folder. Raises SecretNotWrittenError."""
-        keys = (self._get("list", path, "?list=true") or {}).get("keys") or ()
+    def list(self, path: str, *, optional: bool = False) -> Sequence[str]:
+        """The keys in a folder. `optional` and the errors are as for `read`."""
+        keys = (self._get("list", path, "?list=true", optional=optional) or {}).get("keys") or ()
         return [key for key in keys if isinstance(key, str)]
 
     def post(self, path: str, body: Mapping[str, Any]) -> str:
@@ -158,7 +159,7 @@ class Session:
     ) -> dict[str, Any] | None:
         doing = f"{capability} {path} at {self.address}"
         reply = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
-        if optional and reply.status == 403 and not is_unknown_token(reply):
+        if optional and reply.status in (403, 404) and not is_unknown_token(reply):
             return None
         answer = read_data(reply.body) if reply.status in (200, 404) else None
         if answer is not None and reply.status == 404 and not answer.get("errors"):

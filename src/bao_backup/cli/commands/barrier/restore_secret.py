@@ -40,6 +40,8 @@ The token needs these permissions; list only with --recursive:
   roles          auth/METHOD/role/NAME  create, read, update, list
                  .../NAME/role-id       read, for AppRole
                  auth/METHOD/certs/NAME read, update, list
+                 .../crls/NAME          read, update, list, if it had any
+                 .../cel/role/NAME      read, update, list, if it had any
   all            sys/capabilities-self  update, as in the default policy
 With a document, --to and --token-file are required: your shell may be for
 another cluster.

@@ -1,0 +1,126 @@
+"""What an auth method has beside its roles: revocation lists, and the CEL roles of OpenBao's JWT method."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import UTC, datetime
+from typing import Any
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.recovery.folder import ServerFolder
+from bao_backup.adapters.openbao.recovery.roles import RoleFolder
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import Found, Presence, Right
+from bao_backup.core.recovery.roles import CEL_ROLES, CERT, CRLS, ROLE_FOLDERS
+from bao_backup.core.text import count_in_words
+
+
+class CrlFolder(ServerFolder):
+    """The revocation lists of certificate logins. A write only adds to what the server refuses."""
+
+    def names(self) -> Iterator[str]:
+        """The names of all lists."""
+        return iter(self._session.list(self.path("")))
+
+    def read(self, name: str) -> dict[str, Any] | None:
+        """The serial numbers of a list, and the URL that the server fetches. None if it is missing."""
+        # A server answers 400 for a list that it lacks.
+        fields = self._session.read(self.path(name)) if name in self.names() else None
+        if fields is None:
+            return None
+        return {
+            "serials": sorted(fields.get("serials") or ()),
+            "url": (fields.get("cdp") or {}).get("url", ""),
+        }
+
+    def look(self, item: Item) -> Found:
+        """A list is missing as far as the server lacks its serial numbers."""
+        fields = self.read(item.name)
+        if fields is None:
+            return Found(Presence.MISSING, {"serials": [], "url": item.data["url"]})
+        if fields["url"]:
+            return Found(Presence.SAME, note="the server fetches this list itself")
+        if lacking := len({*item.data["serials"]} - {*fields["serials"]}):
+            note = (
+                f"the server's list lacks {count_in_words(lacking, 'revoked certificate')}, and keeps its own"
+            )
+            return Found(Presence.MISSING, fields, note)
+        return Found(Presence.SAME)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
+        """Servers ask for `update` also for a new list."""
+        return [Right(self.path(item.name), "update")]
+
+    def write(self, item: Item, found: Found) -> str:
+        """Send the URL, or the serial numbers, and read those back."""
+        if url := found.state["url"]:
+            return self._session.post(self.path(item.name), {"url": url})
+        serials = {*item.data["serials"], *found.state["serials"]}
+        try:
+            crl = _list_of(serials)
+        except ValueError:
+            return "it has a serial number that no new revocation list may have"
+        if refusal := self._session.post(self.path(item.name), {"crl": crl}):
+            return refusal
+        stored = (self.read(item.name) or {}).get("serials", ())
+        return "" if serials <= {*stored} else "the server has not stored all of its serial numbers"
+
+
+def _list_of(serials: Iterable[str]) -> str:
+    """A CRL in PEM. Servers keep only its serial numbers and check no signature, so any key may sign it."""
+    from cryptography import x509  # noqa: PLC0415 - only certificate logins need it
+    from cryptography.hazmat.primitives import hashes, serialization  # noqa: PLC0415
+    from cryptography.hazmat.primitives.asymmetric import ec  # noqa: PLC0415
+
+    now = datetime.now(UTC)
+    revoked = [
+        x509.RevokedCertificateBuilder().serial_number(int(each)).revocation_date(now).build()
+        for each in serials
+    ]
+    issuer = x509.Name.from_rfc4514_string("CN=bao-backup")
+    builder = x509.CertificateRevocationListBuilder(issuer, now, now, revoked_certificates=revoked)
+    signed = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+    return signed.public_bytes(serialization.Encoding.PEM).decode()
+
+
+def folders_of(session: Session, engine: str, kind: str) -> dict[str, RoleFolder | CrlFolder]:
+    """All that is restorable of an auth method, by the folders of the API."""
+    found: dict[str, RoleFolder | CrlFolder] = {ROLE_FOLDERS[kind]: RoleFolder(session, engine, kind)}
+    if kind == CERT:
+        found[CRLS] = CrlFolder(session, engine, CRLS)
+    elif kind == "jwt":
+        found[CEL_ROLES] = RoleFolder(session, engine, kind, CEL_ROLES)
+    return found
+
+
+class Folders(ServerFolder):
+    """Several folders of one mount as one `Destination`. Each item's name begins with its folder."""
+
+    def __init__(self, session: Session, engine: str, folders: Mapping[str, RoleFolder | CrlFolder]) -> None:
+        super().__init__(session, engine, "")
+        self._folders = folders
+
+    def names(self) -> Iterator[str]:
+        """The names in all of them."""
+        return (prefix + name for prefix, folder in self._folders.items() for name in folder.names())
+
+    def look(self, item: Item) -> Found:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.look(inner)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.rights(inner, found)
+
+    def write(self, item: Item, found: Found) -> str:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.write(inner, found)
+
+    def _find(self, item: Item) -> tuple[RoleFolder | CrlFolder, Item]:
+        prefix = next(each for each in self._folders if item.name.startswith(each))
+        return self._folders[prefix], replace(item, name=item.name.removeprefix(prefix))
