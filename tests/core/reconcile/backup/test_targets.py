@@ -1,0 +1,164 @@
+"""Several targets: a slot goes on to a fallback, and each target gets its own scheduled work."""
+
+import pytest
+from msgspec.structs import replace
+from tests.core.reconcile.backup.world import MINUTE, World, at
+
+from bao_backup.core.health.cluster import assess
+from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.run.request import RequestState, follow_request
+
+NEAR = {"name": "near", "fallback": True, "target": {"bucket": "near"}}
+FAR = {"name": "far", "fallback": True, "target": {"bucket": "far"}}
+VAULTED = {"name": "vaulted", "target": {"bucket": "vaulted"}}
+
+
+def finish(world, reason="", exit_code=5):
+    """The backup ends at once."""
+    name = world.unfinished
+    world.finish(reason=reason, after=MINUTE / 60)
+    if reason:
+        world.runs[name] = replace(
+            world.runs[name], result=replace(world.runs[name].result, exit_code=exit_code)
+        )
+    world.settle()
+
+
+def end_task(world, reason=""):
+    """The one task ends. Returns its kind and its target."""
+    (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
+    result = Result(
+        outcome=Outcome.FAILED if reason else Outcome.SUCCEEDED,
+        reason=reason or "Done",
+        message="of the test",
+        exit_code=5 if reason else 0,
+        started=world.now,
+        finished=world.now,
+    )
+    target = next(each.target for each in world.started_checks if each.name == name)
+    world.checks[name] = Run(name=name, state=RunState.FINISHED, result=result)
+    world.settle()
+    return name.partition("-")[0], target
+
+
+def findings(world):
+    """Code, subject and severity of each."""
+    found = assess(world.document, world.status, world.now).findings
+    return {(each.code, each.subject, each.severity) for each in found}
+
+
+def at_the_first_slot(*targets, **changes):
+    """A world whose first backup is under way."""
+    world = World(secondaryTargets=list(targets), **changes)
+    world.until(at("01:00"))
+    return world
+
+
+def test_the_slot_goes_on_until_a_target_takes_it():
+    """At once, in the document's order. That counts as a backup, and the primary target is a warning."""
+    world = at_the_first_slot(VAULTED, NEAR, FAR)
+    finish(world, "StorageUnreachable")
+    finish(world, "VolumeNotMounted", 1)
+    finish(world)
+    assert [(run.target, run.slot) for run in world.started] == [
+        (each, at("01:00")) for each in ("", "near", "far")
+    ]
+    status = world.status
+    assert (status.consecutive_failures, status.last_successful_backup.target, world.lock) == (0, "far", None)
+    assert findings(world) == {("PrimaryTargetFailing", "", "warning")}
+    assert world.started_checks == []
+    world.until(at("02:00"))
+    assert world.started[-1].target == ""
+    finish(world)
+    assert findings(world) == set()
+    assert [end_task(world) for _ in range(3)] == [("copy", "vaulted"), ("copy", "near"), ("copy", "far")]
+    assert world.told("BackupsLeftBehind") == world.told("BackupsMissing") == []
+
+
+@pytest.mark.parametrize(
+    ("reason", "code"), [("LoginFailed", 2), ("NoLeader", 3), ("SnapshotFailed", 4), ("Interrupted", 7)]
+)
+def test_another_target_cures_no_server(reason, code):
+    """Nor a run that somebody ended."""
+    world = at_the_first_slot(NEAR)
+    finish(world, reason, code)
+    assert (len(world.started), world.status.last_failure_reason) == (1, reason)
+
+
+def test_all_targets_fail():
+    """The slot fails once, for the primary target's reason, and its retry begins there."""
+    world = at_the_first_slot(NEAR)
+    finish(world, "StorageUnreachable")
+    finish(world, "StorageFull")
+    status = world.status
+    assert (status.consecutive_failures, status.last_failure_reason) == (1, "StorageUnreachable")
+    assert "near failed, too: StorageFull" in status.last_failure_message
+    world.until(status.attempt.retry_at)
+    assert [run.target for run in world.started] == ["", "near", ""]
+
+
+@pytest.mark.parametrize("dies_at", range(6))
+def test_a_manager_that_dies_falls_back_once(dies_at):
+    """At each of its calls."""
+    world = at_the_first_slot(NEAR)
+    world.finish(said=False)
+    world.dies_at = dies_at
+    world.round_or_death()
+    world.settle()
+    assert [run.target for run in world.started] == ["", "near"]
+
+
+def test_an_empty_disk_is_still_noticed_after_a_fallback():
+    """The primary target's last backup is remembered."""
+    world = at_the_first_slot(NEAR, target={"provider": "file", "path": "/backups"})
+    finish(world)
+    known = world.status.last_backup_name
+    for hour in ("02:00", "03:00"):
+        world.until(at(hour))
+        assert world.started[-1].earlier == known
+        finish(world, "BucketNotFound")
+        assert world.started[-1].earlier == ""
+        finish(world)
+
+
+def test_a_request_waits_for_the_fallback():
+    """`trigger --wait` gets the backup that was made."""
+    world = World(secondaryTargets=[NEAR])
+    world.now, world.trigger = at("00:10"), "now"
+    world.settle()
+    state, run = follow_request("now", None, world.status, "")
+    finish(world, "StorageUnreachable")
+    state, run = follow_request("now", run, world.status, "")
+    assert state is RequestState.OPEN
+    finish(world)
+    assert follow_request("now", run, world.status, "")[0] is RequestState.SUCCEEDED
+
+
+def test_a_copy_catches_up_after_an_outage():
+    """Without waiting for the next backup. The finding names the target."""
+    world = at_the_first_slot(VAULTED, NEAR)
+    finish(world)
+    assert [end_task(world, "StorageUnreachable"), end_task(world)] == [("copy", "vaulted"), ("copy", "near")]
+    assert findings(world) == {("CopyFailed", "vaulted", "warning")}
+    world.until(at("01:20"))
+    assert end_task(world) == ("copy", "vaulted")
+    assert findings(world) == set()
+    world.until(at("01:59"))
+    assert len(world.started_checks) == 3
+
+
+def test_each_target_has_its_own_work_until_it_is_removed():
+    """A copy by its schedule, the cluster's scrub, and its own prune."""
+    prune = {"schedule": "40 * * * *", "credentialsSecretRef": {"name": "deletes"}}
+    own = VAULTED | {"schedule": "10 * * * *", "retention": {"maxCount": 3}, "prune": prune}
+    world = World(secondaryTargets=[own], scrub={"schedule": "20 * * * *"})
+    done = []
+    for minute, count in (("00:10", 1), ("00:20", 2), ("00:40", 1)):
+        world.until(at(minute))
+        done += [end_task(world) for _ in range(count)]
+    assert done == [("copy", "vaulted"), ("scrub", ""), ("scrub", "vaulted"), ("prune", "vaulted")]
+    world.edit(secondaryTargets=[])
+    world.settle()
+    assert world.status.secondary_targets == ()
+    assert not [each for each in world.status.conditions if "vaulted" in each.type]
