@@ -82,7 +82,7 @@ class AzureContainer(CloudStore):
         super().__init__(place, requests.target)
         self._requests = requests
 
-    def delete(self, key: str) -> None:
+    def _delete(self, key: str) -> None:
         """Send our own request: the library only deletes in batches, which a signature may not allow."""
         self._check(key)
         try:
