@@ -60,7 +60,7 @@ def _of_recovery_point(report: Report, point: RecoveryPoint) -> Iterator[tuple[s
     between = f"{time_in_words(point.start)} to {time_in_words(point.end)}"
     partly = " in the covered time only" if point.uncovered_seconds or point.unknown else ""
     yield "RPO", f"{longest}{partly}, the longest time without a new backup ({between})"
-    yield "covered", _covered(report, point) + (", except for what is not known" if point.unknown else "")
+    yield "covered", _covered(report, point)
     if point.unknown:
         first, last = time_in_words(point.unknown[0].start), time_in_words(point.unknown[-1].end)
         apart = _seconds(max(each.at_most_seconds for each in point.unknown))
@@ -72,7 +72,7 @@ def _of_recovery_point(report: Report, point: RecoveryPoint) -> Iterator[tuple[s
 
 def _covered(report: Report, point: RecoveryPoint) -> str:
     if not point.uncovered_seconds:
-        return "the whole time"
+        return "the whole time" + (", except for what is not known" if point.unknown else "")
     covered = duration_in_words(report.until - point.covered_since)
     return (
         f"only the last {covered}, from the oldest good backup ({time_in_words(point.covered_since)}); "
