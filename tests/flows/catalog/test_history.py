@@ -184,6 +184,17 @@ def test_a_discarded_backup_is_shown_with_who_and_why(site):
     assert (report.recovery_point.seconds, report.recovery_point.unknown) == (5 * 86_400, ())
 
 
+def test_what_max_age_clears_away_is_no_forgery(site):
+    """A lost backup keeps its drill, and an upload without a receipt claims nothing."""
+    site.store.delete(site.keys[0])
+    site.store.create(backup_key(PREFIX, site.start + 3 * DAY, "0000000b"), b"unproven")
+    site.back_up(20)
+    plan = plan_of(site.store, RetentionPolicy(max_age=DAY), site.clock.now())
+    assert len(carry_out(site.store, plan).dropped) == 6
+    report = site.report()
+    assert (report.totals.taken, report.totals.good, report.totals.drilled, report.rejected) == (6, 5, 1, ())
+
+
 def test_with_trusted_keys_only_signed_history_counts(site, tmp_path):
     """A forged backup in the outage, a forged drill, a forged damage, and a genuine entry of another size."""
     forger = Daily(tmp_path).back_up(2, 4)

@@ -329,6 +329,8 @@ def test_the_policy_of_who_prunes_is_enough(least: Least) -> None:
     assert ended.code == 0, ended.err
     assert ended.json["outcome"]["dropped"] == [old]
     assert {key for key in least.place.visible() if key.startswith(PREFIX)} == {new, f"{new}.json"}
+    report = least.site.run("report", CLUSTER, "--output", "json").json
+    assert [(each["key"], each["good"]) for each in report["deleted"]] == [(old, True)]
     assert least.user.request("PUT", f"/{least.place.bucket}/{old}", body=b"x").status == 403
 
 

@@ -85,8 +85,9 @@ class Examiner:
                 yield name
 
     def _judge(self, backup: StoredBackup) -> _Judged:
-        if backup.lost:
-            return _Judged("somebody deleted it, and left its receipt")
+        if backup.lost:  # its receipt still tells that it was taken, and after which backup
+            judged = self._judge(replace(backup, lost=False, proven=True))
+            return judged._replace(why="somebody deleted it, and left its receipt")
         if not backup.proven and not backup.damaged:
             return _Judged("it has no receipt")
         signed_by = ""

@@ -155,6 +155,8 @@ class ReportFlow:
                 # It only adds checks to what the store, or another record, says about the backup.
                 if reported.findings:
                     past.backups.append(replace(reported, good=False, why=_NO_RECORD, sha256=""))
+            elif self._trusted and not entry.objects:
+                continue  # what a killed run left claims nothing
             elif self._trusted and not reported.signed_by:
                 why = f"{backup.key.rpartition('/')[2]} in it: {reported.why}"
                 past.rejected.append(RejectedStatement(key=history_key(record), why=why))

@@ -1,0 +1,169 @@
+"""A year of one cluster on a fake clock: the real manager, runs, scrubs and drills, over a store in memory.
+
+The simulation notes what it made happen, without asking the product.
+"""
+
+from __future__ import annotations
+
+import random
+from datetime import timedelta
+
+from msgspec.structs import replace
+from tests.core.reconcile.backup.world import DAY, MIDNIGHT, World
+from tests.flows.backup.test_signatures import make_key
+from tests.flows.site import Listener
+
+from bao_backup.core.catalog.names import Task, task_of_run
+from bao_backup.core.catalog.scrub import ScrubPolicy
+from bao_backup.core.documents.signing import SIGNING_KEY
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.health.cluster import assess
+from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.run.result import decode_result, encode_result, failed
+from bao_backup.executor.backup import Ports, execute_backup
+from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks.drill import DrillOrder
+from bao_backup.executor.tasks.scrub import ScrubOrder
+from bao_backup.executor.tasks.table import DRILL, SCRUB
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.catalog.report import ReportFlow
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.run_context import RunContext
+from bao_backup.testing.server import MemoryBao, MemoryCluster
+from bao_backup.testing.store import MemoryStore
+from bao_backup.wiring import trusted_keys_of
+
+#: The objectives are those of the manual.
+DOCUMENT = {
+    "schedule": "0 4 * * *",
+    "timeZone": "Europe/Berlin",
+    "startingDeadlineSeconds": 300,
+    "scrub": {"schedule": "0 7 * * *"},
+    "restoreTest": {"schedule": "0 9 1 * *", "server": {}, "validDays": 35},
+    "objectives": {"maxAge": "26h", "maxVerifyAge": "8d", "maxDrillAge": "35d"},
+    "signing": {"secretRef": {"name": "signing"}},
+    "spec__connection": {"addresses": ["https://bao-0.test:8200"]},
+}
+
+
+class Year:
+    """One cluster. Each backup gets one of `snapshots`, chosen by the seed."""
+
+    def __init__(self, folder, seed, snapshots, retention):
+        (folder / "signing").mkdir()
+        _, public = make_key(folder / "signing", SIGNING_KEY)
+        self.world = World(
+            **DOCUMENT, retention=retention, trustedKeys=[{"publicKey": public.splitlines()[1]}]
+        )
+        self.chance = random.Random(seed)
+        self.snapshots = snapshots
+        self.settings = settings_from_document(self.world.document, str(folder))
+        self.store = MemoryStore(now=self.now)
+        self.server = MemoryCluster(lambda: [self.chance.choice(self.snapshots)])
+        self.server.now = self.now
+        self.selected = SelectedBackups(
+            OpenTarget(self.store, self.settings.target, self.settings.credentials),
+            self.settings.namespace,
+            self.settings.name,
+            trusted=trusted_keys_of(self.settings.trusted_keys),
+            signing_file=self.settings.signing_key,
+            settings=self.settings,
+        )
+        #: The time of each backup, by key.
+        self.taken = {}
+        #: The keys of the backups that a fault left bad.
+        self.bad = set()
+        #: The keys of the backups that scrubs read and found whole.
+        self.verified = set()
+        #: The key, the end and whether it passed, of each drill.
+        self.drills = []
+        #: The code, the first and the last time of each finding that was seen.
+        self.episodes = []
+        self.findings = {}
+        self.warnings = []
+
+    def now(self):
+        return self.world.now
+
+    def monotonic(self):
+        return (self.now() - MIDNIGHT).total_seconds()
+
+    def pass_(self, seconds):
+        self.world.now += timedelta(seconds=seconds)
+
+    @property
+    def context(self):
+        return RunContext(self, Cancellation(self), Listener())
+
+    def until(self, day):
+        """Live until the beginning of this day, and look whenever the findings may change."""
+        world, end = self.world, MIDNIGHT + day * DAY
+        while True:
+            world.settle()
+            changes_at = self._look()
+            runs = (*world.runs.values(), *world.checks.values())
+            if waiting := next((run.name for run in runs if run.state is RunState.UNFINISHED), None):
+                self._run(waiting)
+            elif world.now >= end:
+                return
+            else:
+                world.now = min(filter(None, (world.wake, changes_at, end)))
+                for kind in (world.runs, world.checks):  # or each round would go through the whole year
+                    for name in kind.keys() & world.forgotten:
+                        del kind[name]
+
+    def report(self, days):
+        """The auditor's report."""
+        flow = ReportFlow(self.store, self.selected.trusted, self.now() - days * DAY, self.now())
+        return flow.make(self.selected.prefix, self.selected.backups())
+
+    def drill(self, key):
+        """Drill a backup, as a manager or a person does. Returns the result."""
+
+        def source(context):
+            stored, receipt = self.store.head(key), read_receipt(self.store, key)
+            return SnapshotSource(self.store, stored, context, receipt, self.selected.recorder)
+
+        result = self._task(DRILL, DrillOrder(source, self.selected))[1]
+        self.drills.append((key, self.now(), result.succeeded))
+        return result
+
+    def _look(self):
+        world = self.world
+        assessed = assess(world.document, world.status, world.now)
+        codes = {each.code.value for each in assessed.findings}
+        for code in self.findings.keys() - codes:
+            self.episodes.append((code, self.findings.pop(code), world.now))
+        self.findings = dict.fromkeys(codes, world.now) | self.findings
+        return assessed.changes_at
+
+    def _run(self, name):
+        self.pass_(self.chance.uniform(1, 60))
+        task = task_of_run(name)
+        if task is Task.DRILL:
+            result = self.drill(self.selected.find("latest").key)
+        elif task is Task.SCRUB:
+            outcome, result = self._task(SCRUB, ScrubOrder(self.selected, ScrubPolicy()))
+            self.verified |= {each.key for each in outcome.backups if not each.reason}
+        else:
+            result = self._back_up(self.world.started[-1])
+        self.warnings += result.warnings if task is not Task.DRILL else ()
+        ended = Run(name=name, state=RunState.FINISHED, result=decode_result(encode_result(result)))
+        (self.world.checks if task else self.world.runs)[name] = ended
+
+    def _back_up(self, run):
+        settings = replace(self.settings, key=run.key, slot=run.slot, trigger=run.trigger)
+        ports = Ports(lambda *_: self.store, lambda _: MemoryBao(self.server), lambda: self)
+        if self.server.accepts_login:
+            self.taken[run.key] = self.now()
+        return execute_backup(settings, self.context, {}, ports).result
+
+    def _task(self, kind, order):
+        started = self.now()
+        try:
+            done = kind.run(order, self.context)
+        except BaoBackupError as error:
+            return None, failed(error, started=started, finished=self.now())
+        return done, kind.result_of(done, started, self.now())
