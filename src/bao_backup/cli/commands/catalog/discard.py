@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -43,7 +44,7 @@ If a secondary target has a good copy, repair it with bao-backup copy instead.
 @server_binary_option
 @output_option
 @quiet_option
-def discard_command(
+def discard_command(  # noqa: PLR0913 - one for each option
     *,
     source: ClusterSelection,
     key: str,
@@ -53,13 +54,17 @@ def discard_command(
     server_binary: Path | None,
     output: str,
     quiet: bool,
+    key_details: dict[str, Any] | None = None,
 ) -> None:
     """Remove the damaged or lost backup KEY from one target. report shows who did it, and why.
 
     The check that failed is repeated first: a reading, prove (give the keys), or a drill. A backup that is
     good, pinned, held or locked stays.
     """
-    selected, options = select_backups(source), DrillOptions(server_binary, keys)
+    selected, options = (
+        select_backups(source),
+        DrillOptions(server_binary, keys, key_details=key_details or {}),
+    )
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
 
         def confirm(found: str, fault: BaoBackupError) -> None:
