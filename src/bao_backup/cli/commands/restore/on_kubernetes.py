@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reading import find_cluster
+from bao_backup.adapters.kubernetes.cache.reading import find_named
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, with_api
 from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
@@ -97,11 +97,9 @@ def restore(
 
 
 def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
-    namespace, _, name = cluster.rpartition("/")
-
     async def get(api: KubernetesApi) -> CachedCluster:
         try:
-            return await find_cluster(api, namespace or "default", name)
+            return await find_named(api, cluster, print_message)
         except KubernetesMissingError as error:
             hint = "kubectl get baoc -A shows them"
             raise ConfigurationError(f"restore {cluster}", "there is no such cluster", hint=hint) from error
