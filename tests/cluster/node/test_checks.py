@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import secrets
+import signal
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -127,9 +130,31 @@ def test_a_failed_backup_stops_a_helm_upgrade(site: NodeSite, operator_image: st
         assert receipt["trigger"] == "PreUpgrade"
         assert f"{site.namespace}/openbao/pre-upgrade-" in receipt["key"]
         assert receipt["key"] in done.printed
+        assert " waits for the run " in done.printed
+        assert "logs job/" not in done.printed, "the page's Role may read the run's log"
 
         site.change("openbao", {"spec": {"backup": {"auth": {"role": "nobody"}}}})
         stopped = paste(f"{before_upgrade.UPGRADE}\n{before_upgrade.LOG}", "third")
         assert (stopped.failed, version()) == ("1:helm", "second"), stopped.printed
         assert "pre-upgrade hooks failed" in stopped.printed
         assert f"bao-backup: {site.backup('openbao')['lastFailureReason']}: " in stopped.printed
+
+
+def test_a_gate_at_a_sealed_server(site: NodeSite) -> None:
+    """It says why it waits. When it is interrupted, its run stops waiting for the unsealed server."""
+    site.add("sealed")
+    words = ("trigger", f"{site.namespace}/sealed", "--class", "pre-upgrade", "--wait")
+    command = [sys.executable, "-m", "bao_backup", *words, "--kubeconfig", site.plane.kubeconfig]
+    site.openbao.seal_all()
+    try:
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as gate:
+            said = any("waiting for a leader" in line and ": sealed" in line for line in gate.stderr)
+            gate.send_signal(signal.SIGINT)
+            gate.communicate()
+        assert (said, gate.returncode) == (True, 7)
+        assert site.until_over("sealed", seconds=240)["lastFailureReason"] in {"GateEnded", "Interrupted"}
+    finally:
+        for node in site.openbao.nodes:
+            site.openbao.unseal(node)
+        site.openbao.wait_for_leader()
+    assert site.keys_of("sealed") == []

@@ -60,6 +60,15 @@ def restore(site: Site, cluster: str) -> str:
     return path
 
 
+@pytest.fixture(autouse=True)
+def _new_manager(shared_site: Site, operator: Operator) -> None:
+    """After 75 seconds a manager checks its cache, which opens watches and finds lost events by itself."""
+    operator.kill()
+    shared_site.until("its watches to end", lambda: not shared_site.proxy.open_watches())
+    operator.start()
+    shared_site.until_watching()
+
+
 def lose_events(site: Site, kind: str) -> Loss:
     """Lose all events of one watch: a later one, even a bookmark, would make the manager skip the lost ones.
 

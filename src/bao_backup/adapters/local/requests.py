@@ -12,6 +12,7 @@ from bao_backup.adapters.local.database import Database
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.observed import Gate
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.request import WITH_GATE, has_gate, request_for, trigger_of_request
@@ -67,7 +68,7 @@ class TriggerRequests:
     def _claim(self, number: str, gate: ExitStack) -> None:
         """Call it inside the transaction: then no other gate is about to take its claim."""
         for left in map(RunFolder, self._gates.glob("*")):
-            if not left.is_claimed():
+            if _is_free(left):
                 left.remove()
         folder = RunFolder(self._gates / number)
         if (claim := folder.claim()) is None:
@@ -92,7 +93,7 @@ class TriggerRequests:
         }
 
     def _has_ended(self, number: int, asked: str) -> bool:
-        return has_gate(asked) and not RunFolder(self._gates / str(number)).is_claimed()
+        return has_gate(asked) and _is_free(RunFolder(self._gates / str(number)))
 
     def oldest(self, uid: str) -> str:
         """The value of the request that has waited longest. Empty if there is none."""
@@ -118,3 +119,11 @@ class TriggerRequests:
             return None
         run, result = rows[0]
         return RequestRow(run or "", decode_result(result.encode()) if result else None)
+
+
+def _is_free(gate: RunFolder) -> bool:
+    """Whether its process has ended. The claim of another user cannot be tested, and counts as held."""
+    try:
+        return not gate.is_claimed()
+    except (OSError, ConfigurationError):
+        return False
