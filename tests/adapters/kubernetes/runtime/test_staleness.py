@@ -38,7 +38,7 @@ class Scene(Site):
             return await self.server.handle(request)
         response = web.StreamResponse()
         await response.prepare(request)
-        if request.query["resourceVersion"]:
+        if request.query["resourceVersion"] != "0":
             self.open.append(response)
             await until(lambda: request.transport is None)
         elif self.streams:

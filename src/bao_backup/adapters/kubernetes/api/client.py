@@ -111,7 +111,7 @@ class KubernetesApi:
     ) -> AsyncGenerator[tuple[str, Json]]:
         """Yield the type and the object of each event after the version `since`, until the connection ends.
 
-        Without a version, it begins with an event for each object that exists.
+        From the version "0", it begins with an event for each object that exists.
         Raises KubernetesRefusedError if the watch cannot go on from there, as when the version has expired.
         """
         path = path_of(kind, namespace)
@@ -119,7 +119,8 @@ class KubernetesApi:
         query = {name: value for name, value in selectors.items() if value} | {
             "watch": "true",
             "resourceVersion": since,
-            "allowWatchBookmarks": "true",
+            # With "0", bookmarks ask for a streamed list, which older releases of etcd cannot serve.
+            "allowWatchBookmarks": "false" if since == "0" else "true",
             "timeoutSeconds": str(WATCH_SECONDS),
         }
         with self._translated(doing):

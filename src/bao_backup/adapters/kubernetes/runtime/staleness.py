@@ -122,7 +122,7 @@ class StalenessCheck:
             for body in self._cache.objects_in(scope).values():
                 namespace, name = body["metadata"]["namespace"], body["metadata"]["name"]
                 only = f"metadata.namespace={namespace},metadata.name={name}"
-                events = self._api.watch(*scope, "", fieldSelector=only)
+                events = self._api.watch(*scope, "0", fieldSelector=only)
                 try:
                     async with asyncio.timeout(FIRST_EVENT_WITHIN):
                         if await anext(events, None):

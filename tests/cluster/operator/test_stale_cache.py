@@ -1,0 +1,52 @@
+"""The check of the cache on a real API server, behind a proxy that holds all events back."""
+
+import asyncio
+
+import pytest
+from tests.adapters.kubernetes.runtime.hand_clock import HandClock
+from tests.managers.test_leader import until
+
+from bao_backup.adapters.kubernetes.api.client import KubernetesApi
+from bao_backup.adapters.kubernetes.api.connection import connect, open_client
+from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.runtime import staleness
+from bao_backup.adapters.kubernetes.runtime.watch import Watches
+
+pytestmark = pytest.mark.servers
+
+
+def test_events_that_are_held_back(site, monkeypatch):
+    """With the chart's permissions: changes are seen, the cause is a finding, and that ends with it."""
+    site.add()
+    cache, clock, errors = ObjectCache(lambda _: None, lambda _: None), HandClock(), []
+    monkeypatch.setattr(staleness, "GRACE", 0)
+
+    async def whole():
+        connection = await connect(str(site.proxy.kubeconfig(site.folder / "config")))
+        async with open_client(connection) as client, asyncio.TaskGroup() as tasks:
+            api = KubernetesApi(client)
+            watches = Watches(api, cache, lambda: None, errors.append)
+            checker = staleness.StalenessCheck(api, cache, clock, errors.append)
+
+            async def check(first_event_within):
+                monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", first_event_within)
+                clock.advance(60)
+                await checker.check(watches)
+                return [each.code for each in checker.findings]
+
+            await cache.relist(api, [site.namespace])
+            watches.follow(tasks)
+            assert (await check(60), errors) == ([], [])
+            loss = site.proxy.lose_events(lambda _: True)
+            site.add("new")
+            site.ask()
+            assert await check(1) == []
+            await until(lambda: cache.named(site.namespace, "new"))
+            assert cache.named(site.namespace, "bao").trigger == "now"
+            assert await check(1) == ["WatchStalled"]
+            loss.remove()
+            assert await check(60) == []
+            cache.listed_at = {}
+            watches.follow(tasks)
+
+    asyncio.run(whole())
