@@ -184,7 +184,7 @@ class KubernetesManager:
                 now, findings = self._clock.now(), []
                 if trouble is None:
                     refused_since = None
-                elif refused_since or not trouble.transient:
+                else:
                     refused_since = refused_since or now
                     if lasts(trouble, refused_since, now):
                         findings.append(writes_refused(refused_since, trouble))

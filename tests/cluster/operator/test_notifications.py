@@ -46,3 +46,19 @@ def test_the_next_leader_tells_the_end_and_repeats_nothing(site):
     ]
     assert default.told() == []
     assert SECRET not in str((first.lines(), second.lines(), site.clusters()))
+
+
+def test_a_cluster_that_was_deleted_while_no_manager_ran(site):
+    """The receiver that its document chose is told."""
+    path = f"/api/v1/namespaces/{site.namespace}/configmaps"
+    site.plane.create(path, {"metadata": {"name": "told"}})
+    site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
+    site.add(notify=["team"])
+    with Hook() as hook, Hook() as default:
+        options = [f"--notify=team={hook.address}", f"--notify={default.address}", "--notify-config-map=told"]
+        with site.managed(lease=True, options=options):
+            site.until("the roster", lambda: "binaryData" in site.plane.request("GET", f"{path}/told").json())
+        site.delete(f"/apis/openbao.org/v1alpha1/namespaces/{site.namespace}/openbaoclusters/bao")
+        with site.managed(lease=True, options=options):
+            site.until("the message", hook.told)
+    assert (hook.told(), default.told()) == ([("firing", "DocumentRemoved", f"{site.namespace}/bao")], [])

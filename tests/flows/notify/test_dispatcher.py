@@ -10,8 +10,9 @@ from tests.core.reconcile.backup.world import World
 
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.finding import Code, failure, found
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.health.manager import file_findings
 from bao_backup.core.notify.receivers import Role
 from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryStore
@@ -100,6 +101,60 @@ def test_the_life_of_a_finding():
     assert inbox.states() == ["firing", "firing", "firing", "removed", "reminder", "resolved"]
     assert [each.open for each in inbox] == [2, 1, 1, 0]
     assert len({each.id for each in inbox}) == 4
+
+
+def damaged(name, more=""):
+    """The finding of a scrub that names this backup."""
+    message = f"ns/a/2026-11-2{name}T02-00-00Z-0123abcd.snap: it is corrupt{more}"
+    return failure(Code.SCRUB_FAILED, START, "scrub", "ArchiveCorrupt", message)
+
+
+def failing(reason, count=1):
+    """The finding of failed backups."""
+    return found(Code.BACKUP_FAILING, START, f"{count} failed", reason=reason)
+
+
+def unreadable(*files):
+    """The finding about these files."""
+    return file_findings([f"read {each}: line {len(files)}: no YAML" for each in files], START)[0]
+
+
+@pytest.mark.parametrize(
+    ("first", "same", "worse"),
+    [
+        (failing("NoLeader"), failing("NoLeader", 2), failing("StorageFull", 2)),
+        (damaged(1), damaged(1, " again"), damaged(2)),
+        (damaged(1), damaged(1, " again"), damaged(1, "; 1 more failed")),
+        (unreadable("a", "b"), unreadable("a"), unreadable("a", "c")),
+    ],
+    ids=["another reason", "another backup", "more backups", "another file"],
+)
+def test_worse_news_under_an_open_finding(first, same, worse):
+    """It is told once. Other words, and a way back to what was told, are not news."""
+    scene, counts = Scene("ops"), []
+    for finding in (first, same, worse, first, worse):
+        scene.restart()
+        scene.run({"a": (finding,)})
+        counts.append(len(scene.inboxes["ops"]))
+    assert counts == [1, 1, 2, 2, 2]
+
+
+def test_a_corrected_receiver_proves_itself():
+    """It is owed nothing, so it gets the end of its own finding before the others do."""
+    scene = Scene("default", "pager")
+    pager, scene.inboxes["pager"] = scene.inboxes["pager"], ConfigurationError("read", "no URL")
+    scene.run({"a": ()}, after=100)
+    scene.inboxes["pager"], pager.down = pager, True
+    scene.run({"a": ()}, after=100)
+    assert scene.inboxes["default"].states() == ["firing"]
+    pager.down = False
+    for _ in range(2):
+        scene.run({"a": ()}, after=100)
+    assert (pager.states(), scene.inboxes["default"].states()) == (["resolved"], ["firing", "resolved"])
+    assert [bool(each.error) for each in scene.dispatcher.deliveries if each.receiver == "pager"] == [
+        True,
+        False,
+    ]
 
 
 @pytest.mark.parametrize("crash", [(when, count) for when in ("before", "after") for count in (1, 2, 3, 4)])

@@ -174,7 +174,12 @@ def _ask(
             "a target needs --max-age, such as 26h",
         )
         fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
-        of_manager = fleet.findings
+        # Another team's removed cluster is not this check's concern.
+        of_manager = tuple(
+            each
+            for each in fleet.findings
+            if each.code is not Code.DOCUMENT_REMOVED or _is_asked(each.subject, source, namespaces)
+        )
         clusters = [
             _Cluster(
                 namespace=each.namespace,
@@ -183,10 +188,14 @@ def _ask(
                 findings=each.findings,
             )
             for each in fleet.clusters
-            if not source.cluster
-            or f"{each.namespace}/{each.name}" in {source.cluster, f"default/{source.cluster}"}
+            if _is_asked(each.place, source, namespaces)
         ]
     return of_manager, clusters
+
+
+def _is_asked(place: str, source: ClusterSelection, namespaces: Sequence[str]) -> bool:
+    named = not source.cluster or place in {source.cluster, f"default/{source.cluster}"}
+    return named and (not namespaces or place.partition("/")[0] in namespaces)
 
 
 def _refuse(names: Sequence[str], why: str) -> None:

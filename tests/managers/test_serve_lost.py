@@ -1,0 +1,62 @@
+"""A real `serve` loses its state or a document, and people hear of it."""
+
+from __future__ import annotations
+
+import shutil
+
+import pytest
+from tests.harness.receivers import Hook
+from tests.managers.serving import ask, serving
+
+from bao_backup.adapters.local.exclusive import manager_runs
+from bao_backup.core.errors.base import InternalError
+
+pytestmark = pytest.mark.servers
+
+
+def test_a_deleted_state_is_put_back(site):
+    """With its status and its lock. Where that is impossible, the manager says so and is not ready."""
+    site.configure(site.document())
+    with Hook() as hook, serving(site, "--notify", hook.address) as manager:
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        site.state.rename(site.state.with_name("away"))
+        site.until("the loss", lambda: hook.told() == [("firing", "StateLost", "")], seconds=60)
+        assert (manager_runs(site.state), site.status().successful_backups) == (True, 1)
+        assert (site.state.stat().st_mode & 0o777, manager.get("/readyz")[0]) == (0o700, 200)
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+
+        (site.state / "other").write_text("no database")
+        (site.state / "other").replace(site.state / "state.db")
+        site.until("the refusal", lambda: ("firing", "WritesRefused", "") in hook.told(), seconds=60)
+        assert (manager.get("/readyz")[0], (site.state / "state.db").read_text()) == (503, "no database")
+        (site.state / "state.db").unlink()
+        site.until("the repair", lambda: ("resolved", "WritesRefused", "") in hook.told(), seconds=60)
+        assert (manager.get("/readyz")[0], site.status().successful_backups) == (200, 2)
+
+
+def test_a_document_that_vanished_while_the_manager_was_down(site):
+    """`health` shows it without any receiver, but not to somebody who asks for other clusters."""
+    site.configure(site.document(), site.document("other"))
+    with serving(site):
+        site.until("the roster", (site.state / "notifications.json").exists, seconds=60)
+    site.configure(site.document("other"))
+    with serving(site):
+        site.until("the finding", lambda: "DocumentRemoved" in ask(site, "health").stdout, seconds=60)
+        asked = (["--cluster", "bao"], ["--namespace", "default"], ["--cluster", "other"])
+        assert [ask(site, "health", *each).returncode for each in asked] == [2, 2, 0]
+
+
+def test_a_document_that_came_while_the_state_was_not_writable(site):
+    """It is written once the state is."""
+    runtime = site.runtime()
+    try:
+        runtime.database.displaced = InternalError("write", "it is gone")
+        with pytest.raises(InternalError):
+            runtime.take_documents([site.document()], [])
+        shutil.rmtree(site.state)
+        assert runtime.put_state_back()
+        runtime.database.displaced = None
+        assert runtime.take_documents([site.document()], []) == {"default/bao"}
+        assert site.row().generation == 1
+    finally:
+        runtime.close()
