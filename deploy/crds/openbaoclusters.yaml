@@ -3745,6 +3745,10 @@ spec:
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                           rotated:
                             type: boolean
+                          seen:
+                            type: string
+                            format: date-time
+                            pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                     history:
                       type: string
                     lastRecoveryDuration:

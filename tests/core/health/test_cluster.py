@@ -259,6 +259,14 @@ def test_credentials():
     assert [each.subject for each in assessed(world, ends + 90 * DAY).findings] == ["CA", "Token"]
 
 
+def test_a_new_short_token_began_to_expire_when_it_was_seen():
+    """Not 14 days before its end, and not anew with each run."""
+    world = back_up(World(schedule="@daily"))
+    expiries = (Expiry(subject="Token", time=world.now + 6 * DAY),)
+    seen = back_up(world, expiries=expiries).status.last_backup_time
+    assert [each.since for each in assessed(back_up(world, expiries=expiries)).findings] == [seen]
+
+
 def test_credentials_of_a_seldom_schedule():
     """The warning comes two slots before the end."""
     expiries = (Expiry(subject="SAS", time=datetime(2027, 6, 15, tzinfo=UTC)),)

@@ -44,7 +44,9 @@ def quiet_until(expiry: Expiry, schedule: Schedule, now: datetime) -> datetime |
     return min(slot, expiry.time - NOTICE) if schedule.next_after(slot) < expiry.time else None
 
 
-def expiry_findings(expiries: Iterable[Expiry], schedule: Schedule) -> Iterator[Finding]:
+def expiry_findings(
+    expiries: Iterable[Expiry], schedule: Schedule, first_seen: datetime | None, now: datetime
+) -> Iterator[Finding]:
     """For each credential that ends: a warning, and then a critical finding. Each holds from its `since`."""
     for expiry in expiries:
         warned = warn_from(expiry, schedule)
@@ -53,10 +55,12 @@ def expiry_findings(expiries: Iterable[Expiry], schedule: Schedule) -> Iterator[
         message = f"{expiry.name} is valid until {time_in_words(expiry.time)}"
         # After the last slot before the end, no scheduled backup can succeed.
         last_slot = schedule.latest_between(warned, expiry.time) or warned
+        # It began no earlier than the manager knew of it. A clock that was ahead must not delay it.
+        known = [each for each in (expiry.seen, first_seen) if each is not None and each <= now]
         for since, critical in ((warned, False), (last_slot, True)):
             yield found(
                 Code.CREDENTIAL_EXPIRING,
-                since,
+                max((since, *known)),
                 message,
                 critical=critical,
                 remedy=expiry.remedy,

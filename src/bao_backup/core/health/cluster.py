@@ -56,7 +56,7 @@ def assess(
         deadline = objectives[Subject.BACKUP].deadline
         quiet = {each: quiet_until(each, schedule, now) for each in status.expiries}
         near = (each for each, until in quiet.items() if until is None)
-        timed += (overdue(status, deadline), *expiry_findings(near, schedule))
+        timed += (overdue(status, deadline), *expiry_findings(near, schedule, status.first_seen, now))
         moments += filter(None, quiet.values())
     if document is None or backup is not None:
         present += backup_findings(backup, status, begun)

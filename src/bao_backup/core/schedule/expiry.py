@@ -72,6 +72,8 @@ class Expiry(Value, frozen=True, kw_only=True):
     renewed: Moment | None = None
     #: Whether the last run got a new one, as from an agent that rotates it.
     rotated: bool = False
+    #: In a status: when a run first reported this end. Its finding did not begin earlier.
+    seen: Moment | None = None
 
     @property
     def name(self) -> str:
@@ -146,6 +148,7 @@ def after_run(known: Iterable[Expiry], reported: Iterable[Expiry], finished: dat
 
     def judge(new: Expiry) -> Expiry:
         old = before.get(new.subject)
+        new = replace(new, seen=old.seen if old is not None and old.time == new.time else finished)
         # Each node has its own certificate, so a later end alone does not show a rotation.
         lasting = new.subject in _LASTING or new.time - (new.issued or finished) > NOTICE
         if old is None or new.renewed is not None or lasting:
