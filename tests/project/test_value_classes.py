@@ -35,6 +35,7 @@ REASONS: dict[str, frozenset[str]] = {
     ),
     "a webhook's JSON keeps its fields, also for a finding that is over": frozenset({"Finding", "Notice"}),
     "a hold ends, and its release is a record that stays": frozenset({"Hold", "Release"}),
+    "a report shows a part of each receipt": frozenset({"Receipt", "ReportedBackup"}),
     "retention as a document says it, with bounds and defaults, and as the plan needs it": frozenset(
         {"ClassPolicy", "RetentionPolicy", "ClassRetention", "RetentionSpec"}
     ),
