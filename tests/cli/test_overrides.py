@@ -45,7 +45,7 @@ TESTED = {
 #: Options that are named like a field, or speak of the document, and replace nothing in it.
 BESIDE = {
     # They choose the document, or stand for all of it. Receivers add to those of the Secret.
-    "*": {"--config", "--target", "--namespace", "--notify", "--key", "--file"},
+    "*": {"--config", "--target", "--target-name", "--namespace", "--notify", "--key", "--file"},
     # It writes to a server that the options alone name.
     "secrets restore": set(SERVER),
     "health": {"--max-age"},

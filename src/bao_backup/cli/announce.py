@@ -29,6 +29,12 @@ def announce(result: Result) -> None:
     click.get_current_context().meta[_RESULT] = result
 
 
+def announced_result() -> Result | None:
+    """The result that was last announced."""
+    result: Result | None = click.get_current_context().meta.get(_RESULT)
+    return result
+
+
 def announced(name: str) -> Callable[[Command], Command]:
     """Decorate a command, below its options. It takes `source` and `quiet`, and announces or raises."""
 
@@ -100,6 +106,7 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         if _RESULT in meta:
             about = [source.config, source.cluster, source.target, options.get("into"), options.get("what")]
             about += (options[each] for each in ("key", "unproven", "cluster_id") if each in options)
+            about += [source.target_name] if source.target_name else []
             job = f"{name}-{sha256(ascii([*map(str, about)]).encode()).hexdigest()[:12]}"
             store = LedgerFile((options.get("state") or default_state()) / f"notifications-{job}.json")
             notifications.end(meta[_RESULT], *_cluster_of(name, source, meta[_RESULT]), store, job)

@@ -10,7 +10,15 @@ import click
 SHORT_LIST = 12
 #: Title -> options that many commands share. All others are the command's own, and come first.
 SECTIONS = {
-    "Cluster and target": ("config", "cluster", "secrets", "target", "credentials", "trusted-key"),
+    "Cluster and target": (
+        "config",
+        "cluster",
+        "secrets",
+        "target",
+        "target-name",
+        "credentials",
+        "trusted-key",
+    ),
     "Server": ("address", "to", "token-file", "ca-file", "server-name", "allow-insecure", "follow-leader"),
     "Keys": (
         *("unseal-keys", "namespace-keys", "static-key", "kms", "kms-endpoint"),

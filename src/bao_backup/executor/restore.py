@@ -102,6 +102,12 @@ def execute_restore(
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
     started = context.clock.now()
     stop = context.cancellation
+    if settings.other_sources:
+        from bao_backup.executor.sources import with_source
+
+        settings = stop.wait_for(
+            lambda: with_source(settings, lambda place: ports.store(place, environment), context)
+        )
     source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
     flow = RestoreFlow(
         settings,

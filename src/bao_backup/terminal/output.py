@@ -6,8 +6,9 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from bao_backup.blocking import within
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
 from bao_backup.terminal.table import Layout, format_table
 
+_COLLECTED: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
 _LOOK_SECONDS = 2.0
 #: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
 _EXTRA = re.compile(r"'/path/to/bao-backup\[([\w,]+)\]'")
@@ -129,8 +131,22 @@ def _requirement(extras: str) -> str:
 
 def print_json(value: Any) -> None:
     """Print one JSON document, indented, on standard output."""
+    if (collected := _COLLECTED.get()) is not None:
+        collected.append(value)
+        return
     body = msgspec.json.format(msgspec.json.encode(value), indent=2)
     write_out(body.decode())
+
+
+@contextmanager
+def collecting_json() -> Iterator[list[Any]]:
+    """Inside, `print_json` adds to this list, so that several answers can become one document."""
+    collected: list[Any] = []
+    token = _COLLECTED.set(collected)
+    try:
+        yield collected
+    finally:
+        _COLLECTED.reset(token)
 
 
 def print_result(output: str, text: str, fields: Any) -> None:

@@ -81,6 +81,9 @@ spec:
                 - rule: '[(has(self.key) && self.key != ''''), (has(self.latest) && self.latest), has(self.before)].filter(each,
                     each).size() == 1'
                   message: expected one of key, latest and before
+                - rule: '!((has(self.targetName) && self.targetName != '''') && has(self.target))'
+                  message: expected either target or targetName
+                  fieldPath: .targetName
                 properties:
                   target:
                     description: 'Where the backup is stored. Default: the cluster''s target.'
@@ -505,6 +508,13 @@ spec:
                             additionalProperties:
                               type: string
                             description: Set on the run's pod.
+                  targetName:
+                    type: string
+                    description: Use only this target of the cluster, also for the safety backup.
+                    maxLength: 20
+                    x-kubernetes-validations:
+                    - rule: self == '' || self.matches(r'^(?:[a-z](?:[-a-z0-9]*[a-z0-9])?)$')
+                      message: expected a short name of lower-case letters, digits and -, as "offsite"
                   key:
                     type: string
                     maxLength: 1024

@@ -116,11 +116,14 @@ def backup_command(  # noqa: PLR0913 - one for each option
         if source.config is None:  # a manager's run: the manager checks for restores
             return adjusted(load_settings(None, source.cluster, source.secrets))
         from bao_backup.core.resolve.local import runs_of_slot
+        from bao_backup.core.run.tasks import document_at
 
         with open_document(source.config, source.cluster) as document:
             secrets = secrets_beside(source.config, source.secrets)
             runs = runs_of_slot(
-                document, secrets, lambda each: adjusted(replace(each, trigger=Trigger.MANUAL))
+                document_at(document, source.target_name),
+                secrets,
+                lambda each: adjusted(replace(each, trigger=Trigger.MANUAL)),
             )
         _refuse_during_restore(runs.backups[PRIMARY], state, by_default=by_default)
         return runs

@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 from bao_backup.cli.commands.check_settings import plan_check
 from bao_backup.cli.selection.cluster import ClusterSelection, secrets_beside, selection_options
+from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.server import ServerOptions, server_options
@@ -86,6 +87,7 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 @result_option
 @quiet_option
 @notify_options
+@each_target(lambda options, _: options["manager"] is None)
 def check_command(
     *,
     source: ClusterSelection,

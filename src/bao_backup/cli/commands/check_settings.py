@@ -16,9 +16,11 @@ from bao_backup.cli.selection.server import ServerOptions, refuse_server_options
 from bao_backup.cli.selection.target import GIVE, open_target
 from bao_backup.cli.selection.without_document import cluster_of_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.tasks import document_at
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.terminal.output import print_message
@@ -43,7 +45,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         settings.namespace,
         settings.name,
         location,
-        settings.bao,
+        settings.bao if source.target_name in {None, PRIMARY} else None,
         run=with_trusted_keys(settings, source),
         leader_wait=leader_wait,
     )
@@ -67,6 +69,7 @@ def _configured(source: ClusterSelection) -> tuple[RunSettings, Schedule | None,
     """A run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
     if source.config is None:
         return load_settings(None, source.cluster, source.secrets, GIVE), None, False
-    with open_document(source.config, source.cluster) as document:
+    with open_document(source.config, source.cluster) as whole:
+        document = document_at(whole, source.target_name)
         settings = settings_from_document(document, secrets_beside(source.config, source.secrets))
     return settings, document.schedule, document.spec.backup is not None and document.spec.backup.suspend

@@ -9,10 +9,11 @@ import click
 from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import source_options
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.policies.bundle import to_script, to_value
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
-from bao_backup.terminal.output import print_json, write_out
+from bao_backup.terminal.output import print_json, print_message, write_out
 
 EPILOG = """\b
 Examples:
@@ -36,6 +37,9 @@ Examples:
     show_default=True,
     help="For a run (which also verifies and prunes), a restore, runs that only prune, copies in the"
     " secondary target, or read-only use.",
+)
+@click.option(
+    "--target-name", metavar="NAME", help="For this target of the document. Default: the primary one."
 )
 @click.option(
     "--issuer", metavar="URL", default="", help="Issuer of the pods' tokens, for roles that accept them."
@@ -63,6 +67,7 @@ def policy_command(
     secrets: Path | None,
     subjects: tuple[str, ...],
     purpose: str,
+    target_name: str | None,
     output: str,
     **given: Any,
 ) -> None:
@@ -74,9 +79,13 @@ def policy_command(
     The command only prints. Read the script, complete it, and paste it. Restores have a role of their own
     (--for restore), so that backups cannot restore.
     """
-    asked = _policy_request(config, cluster, secrets, Purpose(purpose))
+    asked = _policy_request(config, cluster, secrets, Purpose(purpose), target_name)
     asked = replace(asked, **{name: value for name, value in given.items() if value})
-    chosen = [each for each in SUBJECTS if each in subjects or not subjects]
+    chosen = [
+        each
+        for each in SUBJECTS
+        if each in subjects or (not subjects and not (asked.target_name and each == "server"))
+    ]
     sheets = tuple(SUBJECTS[each](asked) for each in chosen)
     if output == "json":
         print_json({sheet.subject: to_value(sheet) for sheet in sheets})
@@ -85,15 +94,26 @@ def policy_command(
 
 
 def _policy_request(
-    config: Path | None, cluster: str | None, secrets: Path | None, purpose: Purpose
+    config: Path | None, cluster: str | None, secrets: Path | None, purpose: Purpose, target: str | None
 ) -> PolicyRequest:
     """The request from the document, even an incomplete one, or else from the environment."""
     from bao_backup.cli.selection.cluster import load_settings, open_document
-    from bao_backup.core.policies.from_document import request_of_document, request_of_run
+    from bao_backup.core.policies.from_document import request_of_document, request_of_run, request_of_target
 
     if config is not None:
         with open_document(config, cluster) as document:
-            return request_of_document(document, purpose, _accounts(document.metadata.name))
+            accounts, backup = _accounts(document.metadata.name), document.spec.backup
+            if target:
+                return request_of_target(document, target, purpose, accounts)
+            for each in backup.secondary_targets if backup else ():
+                print_message(
+                    f"the target {each.name} needs permissions of its own: add --target-name {each.name}"
+                )
+            return request_of_document(document, purpose, accounts)
+    if target:
+        raise ConfigurationError(
+            "use --target-name", "only a document has names for targets", hint="give --config"
+        )
     settings = load_settings(config, cluster, secrets)
     return request_of_run(settings, purpose, _accounts(settings.name))
 

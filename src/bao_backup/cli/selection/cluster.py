@@ -90,6 +90,8 @@ class ClusterSelection:
     credentials: Path | None = None
     #: Files with the public keys that may sign backups. Empty: use those of the document.
     trusted_keys: tuple[Path, ...] = ()
+    #: One of the document's targets. None: the primary one, or for reading all of them.
+    target_name: str | None = None
     #: Whether --config is on the command line, and not only in BAO_BACKUP_CONFIG.
     config_by_hand: bool = False
 
@@ -109,11 +111,14 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
             options["target"] = None
             if not _by_hand(given_as("credentials")):
                 options["credentials"] = None
-        names = ("config", "cluster", "secrets", "target", "credentials", "trusted_keys")
+        names = ("config", "cluster", "secrets", "target", "target_name", "credentials", "trusted_keys")
         source = ClusterSelection(
             **{name: options.pop(name) for name in names},
             config_by_hand=_by_hand(given_as("config")),
         )
+        if source.target_name and (source.config is None or source.target) and not options.get("manager"):
+            hint = "give --config, and no --target"
+            raise ConfigurationError("use --target-name", "only a document has names for targets", hint=hint)
         with _user_login(allowed=source.config is not None or source.target is not None):
             return command(source=source, **options)
 
@@ -123,6 +128,11 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         envvar="BAO_BACKUP_TARGET",
         help=f"Location of the backups, without a document: {', '.join(each.facts.url for each in Provider)};"
         " ?endpoint=URL&region=NAME&pathStyle=true if needed.",
+    )
+    named = click.option(
+        "--target-name",
+        metavar="NAME",
+        help="Use only this target of the document: primary, or a secondary one.",
     )
     credentials = click.option(
         "--credentials",
@@ -138,7 +148,7 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         multiple=True,
         help="Public key in PEM: only backups that it signed count. Repeatable. Default: the document's.",
     )
-    return source_options(target(credentials(trusted(with_source))))
+    return source_options(target(named(credentials(trusted(with_source)))))
 
 
 def _by_hand(source: ParameterSource | None) -> bool:
@@ -219,13 +229,18 @@ def load_settings_of_all(config: Path, secrets: Path | None) -> list[RunSettings
 
 
 def load_document(
-    config: Path, cluster: str | None, secrets: Path | None, task: Task | None = None
+    config: Path,
+    cluster: str | None,
+    secrets: Path | None,
+    task: Task | None = None,
+    target: str | None = None,
 ) -> tuple[RunSettings, BackupSpec | None]:
-    """Load the settings of the selected cluster, for a task if there is one, and its `spec.backup`."""
+    """Load the settings of the selected cluster, for a task and a target if given, and its `spec.backup`."""
     from bao_backup.core.resolve.local import settings_from_document
-    from bao_backup.core.run.tasks import document_for
+    from bao_backup.core.run.tasks import document_at, document_for
 
-    with open_document(config, cluster) as document:
+    with open_document(config, cluster) as whole:
+        document = document_at(whole, target)
         settings = settings_from_document(document_for(task, document), secrets_beside(config, secrets))
     return replace(settings, trigger=Trigger.MANUAL), document.spec.backup  # only manual runs have --config
 

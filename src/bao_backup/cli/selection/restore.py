@@ -18,10 +18,17 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.resolve.local import settings_from_document, settings_of_copy
 from bao_backup.core.resolve.overrides import server_with
-from bao_backup.core.restore.settings import DEFAULT_DEADLINE, BackupChoice, BackupLocation, RestoreSettings
+from bao_backup.core.restore.settings import (
+    DEFAULT_DEADLINE,
+    BackupChoice,
+    BackupLocation,
+    OtherSource,
+    RestoreSettings,
+)
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.tasks import document_at
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
@@ -151,8 +158,11 @@ def _backup_choice(choice: RestoreChoice, prefix: str) -> BackupChoice:
 def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> RestoreSettings:
     """Use the document's servers, login and target, unless options replace them."""
     with open_document(config, source.cluster) as written:
-        document = _changed(written, choice)
-        run = settings_from_document(document, secrets_beside(config, source.secrets))
+        document, secrets = (
+            _changed(document_at(written, source.target_name), choice),
+            secrets_beside(config, source.secrets),
+        )
+        run = settings_from_document(document, secrets)
     own = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
     place = own
     if source.target is not None:
@@ -171,6 +181,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         bao=_for_restores(document, run, choice),
         choice=_backup_choice(choice, place.prefix),
         source=None if choice.file is not None else place,
+        other_sources=_other_sources(document, run, secrets) if place is own else (),
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
         follow_leader=choice.follow_leader,
@@ -178,6 +189,15 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         signing_key=signing_file_of(run) if choice.safety else "",
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=deadline_of(choice).total_seconds(),
+    )
+
+
+def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> tuple[OtherSource, ...]:
+    backup = document.spec.backup
+    return tuple(
+        OtherSource(name=each.name, location=location, fallback=each.fallback)
+        for each in (backup.secondary_targets if backup else ())
+        if backup and (location := settings_of_copy(run, backup, each.name, secrets).copies)
     )
 
 

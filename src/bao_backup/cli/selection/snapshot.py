@@ -118,7 +118,8 @@ def find_snapshots(names: Sequence[str], source: ClusterSelection) -> list[Named
             why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
             hint = "give an existing file, or a key with the --config or --target of its cluster"
             raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
-        selected = selected or select_backups(source, key=what)
+        if selected is None or (selected.listed and source.target is None):  # of several targets
+            selected = select_backups(source, key=what)
         key = selected.find_readable(what).key
         found.append(NamedSnapshot(selected.store, selected.store.head(key), selected))
     return found

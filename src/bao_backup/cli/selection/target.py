@@ -3,35 +3,49 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import islice
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.system import read_secret_folder
+from bao_backup.adapters.system import SystemClock, read_secret_folder
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
     load_document,
     load_settings,
     load_settings_of_all,
+    secrets_beside,
 )
 from bao_backup.cli.selection.without_document import cluster_of_target
+from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.catalog.others import other_snapshots
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
+from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
-from bao_backup.flows.catalog.find import OLDEST, RANDOM, find_other
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_other
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Store
 from bao_backup.terminal.output import print_message
-from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
+from bao_backup.terminal.progress import LogReporter
+from bao_backup.wiring import read_trusted_keys, store_of, store_of_location, trusted_keys_of
+
+if TYPE_CHECKING:
+    from bao_backup.flows.catalog.across import Found, Targets
 
 __all__ = [
     "GIVE",
@@ -39,6 +53,7 @@ __all__ = [
     "SelectedBackups",
     "describe_others",
     "elsewhere",
+    "list_targets",
     "open_target",
     "select_backups",
     "select_every_cluster",
@@ -53,12 +68,18 @@ _SEARCHED = 5000
 
 
 def select_backups(
-    source: ClusterSelection, task: Task | None = None, *, key: str = "", tiers: bool = False
+    source: ClusterSelection,
+    task: Task | None = None,
+    *,
+    key: str = "",
+    tiers: bool = False,
+    stand_in: bool = True,
 ) -> SelectedBackups:
     """Select one cluster's backups in the target, with the credentials of a task if there is one.
 
     With --target, one LIST checks that the cluster has backups. Otherwise the store gets no request yet.
     If `key` names a snapshot of another tool, the target needs no cluster with backups.
+    Of a document's several targets, it is the one with the backup `key`; with `stand_in`, a good copy of it.
     With `tiers`, listings tell which backups are archived.
 
     Raises:
@@ -72,8 +93,17 @@ def select_backups(
         if source.config is None:
             settings, spec = load_settings(None, source.cluster, source.secrets, GIVE), None
         else:
-            settings, spec = load_document(source.config, source.cluster, source.secrets, task)
+            settings, spec = load_document(
+                source.config, source.cluster, source.secrets, task, source.target_name
+            )
         trusted = trusted or trusted_keys_of(settings.trusted_keys)
+        if key not in {"", OLDEST, RANDOM} and spec is not None and spec.secondary_targets:
+            targets = list_targets(source, spec, settings.prefix, trusted, tiers=tiers)
+            found = (
+                targets.newest(stand_in=stand_in) if key == LATEST else targets.named(key, stand_in=stand_in)
+            )
+            if found is not None:
+                return _selected_at(source, found, key, tiers=tiers)
         return SelectedBackups(
             replace(_opened(settings), tiers=tiers),
             settings.namespace,
@@ -93,6 +123,44 @@ def select_backups(
         if key and find_other(target.store, empty.prefix, key):
             return empty
         raise
+
+
+def list_targets(
+    source: ClusterSelection,
+    spec: BackupSpec,
+    prefix: str,
+    trusted: Sequence[PublicKey],
+    *,
+    tiers: bool = False,
+) -> Targets:
+    """List the primary target and each of `secondaryTargets`."""
+    from bao_backup.flows.catalog.across import Targets
+    from bao_backup.flows.transfer.impatient import open_impatiently
+
+    assert source.config is not None  # noqa: S101 - it has a document
+    secrets, clock = secrets_beside(source.config, source.secrets), SystemClock()
+
+    def opener(name: str) -> Callable[[], Store]:
+        target = spec.at(name).target
+        files = CredentialFiles(
+            folder=f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
+        )
+        location = BackupLocation(target=target, credentials=files, prefix=prefix)
+        return partial(open_impatiently, partial(store_of_location, location), target)
+
+    names = (PRIMARY, *(each.name for each in spec.secondary_targets))
+    context = RunContext(clock, Cancellation(clock), LogReporter())
+    openers = {name: opener(name) for name in names}
+    return Targets(openers, (PRIMARY, *spec.fallback_names), prefix, trusted, context, tiers=tiers)
+
+
+def _selected_at(source: ClusterSelection, found: Found, key: str, *, tiers: bool) -> SelectedBackups:
+    if found.target.name != PRIMARY:
+        print_message(f"the backup is in the target {found.target.name}")
+    listed = found.target.backups
+    if key == LATEST and not found.target.decides:  # its own newest backup does not count
+        listed = (found.backup,)
+    return replace(select_backups(replace(source, target_name=found.target.name), tiers=tiers), listed=listed)
 
 
 def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
@@ -173,6 +241,8 @@ def _opened(settings: RunSettings) -> OpenTarget:
 
 def _settings_of_target(source: ClusterSelection) -> RunSettings:
     """The settings of any cluster, if all clusters in the configuration have the same target."""
+    if source.config is not None and source.target_name:
+        return load_document(source.config, source.cluster, source.secrets, None, source.target_name)[0]
     if source.config is None or source.cluster is not None:
         return load_settings(source.config, source.cluster, source.secrets, GIVE)
     every = load_settings_of_all(source.config, source.secrets)

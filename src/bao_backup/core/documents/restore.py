@@ -26,6 +26,7 @@ from bao_backup.core.documents.schema.checks import TextRule, check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
 from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import ExactlyOne, Given, Rule, only_if
+from bao_backup.core.documents.secondary import check_target_name
 from bao_backup.core.documents.status import Condition
 from bao_backup.core.documents.target import Target
 from bao_backup.core.storage import settings
@@ -52,11 +53,15 @@ class RestoreSourceSpec(DocumentPart, frozen=True, kw_only=True):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule("", ExactlyOne(("key", "latest", "before")), "expected one of key, latest and before"),
+        Rule("targetName", ~(Given("targetName") & Given("target")), "expected either target or targetName"),
     )
 
     target: Annotated[
         Target | None, Meta(description="Where the backup is stored. Default: the cluster's target.")
     ] = None
+    target_name: Annotated[
+        str, checked(check_target_name, "Use only this target of the cluster, also for the safety backup.")
+    ] = ""
     key: Annotated[str, Meta(max_length=1024), checked(check_key, "Key of the backup's object.")] = ""
     latest: Annotated[bool, Meta(description="The newest good backup of the cluster.")] = False
     before: Annotated[

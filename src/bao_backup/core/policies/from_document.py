@@ -6,10 +6,12 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import WorkloadIdentity
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.tasks import document_at
 from bao_backup.core.server.auth_methods import Proof
 
 #: The role that the existing operator creates with `selfInit.oidc`.
@@ -50,6 +52,20 @@ def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Ac
     )
     role = document.spec.restore.jwt_auth_role or (OIDC_RESTORE_ROLE if oidc.enabled else "")
     return _for(request, purpose, accounts, role)
+
+
+def request_of_target(
+    document: OpenBaoCluster, name: str, purpose: Purpose, accounts: Accounts
+) -> PolicyRequest:
+    """The request for one target. A secondary one gets copies, whose rights suffice for a fallback."""
+    there = document_at(document, name)
+    if name == PRIMARY or there.spec.backup is None:
+        return request_of_document(there, purpose, accounts)
+    if purpose not in {Purpose.BACKUP, Purpose.COPY}:
+        return replace(request_of_document(there, purpose, accounts), target_name=name)
+    return replace(
+        request_of_document(there, Purpose.BACKUP, accounts), purpose=Purpose.COPY, target_name=name
+    )
 
 
 def request_of_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) -> PolicyRequest:

@@ -120,13 +120,16 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
     #: The Google Cloud project. Empty: unknown.
     project: str = ""
+    #: The name of a secondary target.
+    target_name: str = ""
     #: Whether the rights include restores with `force`.
     force: bool = False
 
     @property
     def label(self) -> str:
         """The name of roles and rules that belong only to this cluster."""
-        return f"bao-{self.purpose}-{self.namespace}-{self.name}"[:_LONGEST_LABEL].rstrip("-.")
+        purpose = "-".join(filter(None, (self.purpose, self.target_name)))
+        return f"bao-{purpose}-{self.namespace}-{self.name}"[:_LONGEST_LABEL].rstrip("-.")
 
     @property
     def token_subject(self) -> str:
@@ -138,7 +141,7 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         """Whether a run of this purpose deletes old backups."""
         if self.purpose is Purpose.PRUNE:
             return True
-        if self.purpose is not Purpose.BACKUP or self.retention is None:
+        if self.purpose not in {Purpose.BACKUP, Purpose.COPY} or self.retention is None:
             return False
         classes = (self.retention, self.retention.pre_upgrade)
         return any(each is not None and bool(each.has_limit or each.keep_rules) for each in classes)
@@ -170,4 +173,6 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     @property
     def where(self) -> str:
         """The cluster and the purpose, for the title of a bundle."""
-        return f"{self.namespace}/{self.name}, for {self.purpose}"
+        return f"{self.namespace}/{self.name}, for {self.purpose}" + (
+            f", target {self.target_name}" if self.target_name else ""
+        )

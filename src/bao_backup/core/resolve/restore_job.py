@@ -16,6 +16,7 @@ from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.job_template import UsedTarget, account_problems, template_problems
 from bao_backup.core.documents.restore import OpenBaoRestore, RestoreSourceSpec
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.signing import SIGNING_KEY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import DocumentError, Problem
@@ -27,11 +28,13 @@ from bao_backup.core.resolve.job import (
     login_problems,
 )
 from bao_backup.core.resolve.run import IN_POD, own_deadline, server_access
-from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
+from bao_backup.core.restore.settings import BackupChoice, BackupLocation, OtherSource, RestoreSettings
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
 
 #: The Secret with the credentials for the safety backup, if it is another one.
 SAFETY_CREDENTIALS_FOLDER = "/etc/bao/backup/safety-credentials"
+#: Has a folder with the credentials of each fallback target.
+FALLBACKS_FOLDER = "/etc/bao/backup/fallbacks"
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
@@ -55,6 +58,7 @@ def restore_settings_from_documents(
         raise DocumentError(f"make a Job from the restore {name}", problems)
     safety, backup = safety_target(restore, cluster), cluster.spec.backup
     signs = safety is not None and backup is not None and backup.signing is not None
+    others = _fallbacks(restore, cluster)
     return RestoreSettings(
         namespace=cluster.metadata.namespace,
         name=cluster.metadata.name,
@@ -65,6 +69,8 @@ def restore_settings_from_documents(
         bao=server_access(cluster, login, IN_POD, audience=audience),
         choice=_backup_choice(restore.spec.source),
         source=_place(source, cluster, IN_POD.storage),
+        other_sources=others,
+        unattended=bool(others),
         force=restore.spec.force,
         accept_other_keys=restore.spec.accept_other_keys,
         safety=_place(safety, cluster, _safety_folder(safety, source)) if safety else None,
@@ -76,14 +82,34 @@ def restore_settings_from_documents(
 
 def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
     """The target with the backup: the restore's own, or else that of the cluster's backups."""
-    return restore.spec.source.target or (cluster.spec.backup.target if cluster.spec.backup else None)
+    return restore.spec.source.target or _target_of_cluster(restore, cluster)
 
 
 def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
     """The target for the safety backup: that of the cluster's backups, or else the source. May be None."""
     if not restore.spec.safety_backup:
         return None
-    return cluster.spec.backup.target if cluster.spec.backup else restore.spec.source.target
+    return _target_of_cluster(restore, cluster) or restore.spec.source.target
+
+
+def _target_of_cluster(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
+    backup, name = cluster.spec.backup, restore.spec.source.target_name or PRIMARY
+    return backup.at(name).target if backup and name in backup.target_names else None
+
+
+def _fallbacks(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[OtherSource, ...]:
+    """The targets that may have the backup besides the primary one, unless the restore names its source."""
+    backup, source = cluster.spec.backup, restore.spec.source
+    if backup is None or source.target or source.target_name:
+        return ()
+    return tuple(
+        OtherSource(
+            name=name,
+            location=_place(backup.at(name).target, cluster, f"{FALLBACKS_FOLDER}/{name}"),
+            fallback=True,
+        )
+        for name in backup.fallback_names
+    )
 
 
 def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | None:
@@ -135,11 +161,14 @@ def _wrong(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Iterator[tuple[s
     if restore_login(restore, cluster) is None:
         ways = "auth, jwtAuthRole or tokenSecretRef, or spec.restore.jwtAuthRole of the cluster"
         yield "auth", f"expected a login: {ways}"
+    if source is None and restore.spec.source.target_name and cluster.spec.backup:
+        yield "source.targetName", f"expected one of {', '.join(cluster.spec.backup.target_names)}"
+        return
     if source is None:
         yield "source.target", "expected it, since the cluster has no spec.backup.target"
         return
-    used = [UsedTarget("source.target.path", source, writes=safety is source)]
-    if safety is not None and safety is not source:
+    used = [UsedTarget("source.target.path", source, writes=safety == source)]
+    if safety is not None and safety != source:
         used.append(UsedTarget("the path of the cluster's backup target", safety))
     borrowed = "" if restore.spec.job_template else "; without one here, that of the cluster's backups counts"
     for path, expected in template_problems(template, used):

@@ -32,6 +32,15 @@ class BackupLocation(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     prefix: str
 
 
+class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A secondary target that may have the backup."""
+
+    name: str
+    location: BackupLocation
+    #: Whether it counts for `latest` and `before`.
+    fallback: bool = False
+
+
 class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Selects a backup by key, latest, before or file, with the values that it must have."""
 
@@ -64,6 +73,9 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     choice: BackupChoice = msgspec.field(name="wanted")
     #: The location of the backup. None: a file on this machine.
     source: BackupLocation | None = None
+    other_sources: tuple[OtherSource, ...] = ()
+    #: With other sources: whether nobody sees the proposal before the restore begins.
+    unattended: bool = False
     force: bool = False
     #: Whether to restore even if the cluster needs other unseal keys afterwards.
     accept_other_keys: bool = False

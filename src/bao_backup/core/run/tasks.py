@@ -76,3 +76,12 @@ def document_for(task: Task | None, document: OpenBaoCluster, target: str = "") 
     if task is Task.PRUNE:
         backup = backup.as_pruner()
     return replace(document, spec=replace(document.spec, backup=backup))
+
+
+def document_at(document: OpenBaoCluster, name: str | None) -> OpenBaoCluster:
+    """The document with the target of this name in place of all. Raises ConfigurationError."""
+    backup = document.spec.backup
+    if not name or backup is None:
+        return document
+    alone = replace(backup, secondary_targets=()) if name == PRIMARY else backup.at(name)
+    return replace(document, spec=replace(document.spec, backup=alone))

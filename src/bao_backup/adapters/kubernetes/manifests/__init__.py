@@ -89,7 +89,7 @@ def restore_objects(
     _admit(restore, restore_violations(restore, options.allowlist))
     _admit(cluster, cluster_violations(cluster, options.allowlist))
     settings = restore_settings_from_documents(restore, cluster, audience=options.audience)
-    return _objects(work_of_restore(restore, cluster, name, settings), options)
+    return _objects(without_other_disks(work_of_restore(restore, cluster, name, settings), cluster), options)
 
 
 def _admit(document: OpenBaoCluster | OpenBaoRestore, violations: tuple[Problem, ...]) -> None:

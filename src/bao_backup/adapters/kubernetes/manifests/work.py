@@ -191,6 +191,7 @@ def work_of_restore(
     A restore may use two AWS roles, so the settings name them, and not a variable.
     """
     places = {"credentials": settings.source, "safety-credentials": settings.safety}
+    places |= {f"fallback-{each.name}": each.location for each in settings.other_sources}
     targets = [
         MountedTarget(name, place.target, place.credentials) for name, place in places.items() if place
     ]

@@ -14,20 +14,25 @@ from msgspec.structs import replace
 from bao_backup.cli.commands.barrier.key_generations import list_keys
 from bao_backup.cli.commands.catalog.others import list_others
 from bao_backup.cli.selection.backups import time_options
-from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.cluster import ClusterSelection, load_document, selection_options
 from bao_backup.cli.selection.target import (
     describe_others,
     elsewhere,
+    list_targets,
     open_target,
     select_backups,
 )
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import parse_attestation_key
 from bao_backup.core.catalog.selection import Selection, of_one_slot
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
+from bao_backup.flows.catalog.across import Targets
 from bao_backup.flows.catalog.sharing import describe_sharing
 from bao_backup.terminal.output import (
     output_option,
@@ -134,6 +139,13 @@ def list_command(  # noqa: PLR0913 - one for each option
 
 
 def _list_one(source: ClusterSelection, selection: Selection, output: str) -> None:
+    if source.config is not None and source.target is None and not source.target_name:
+        settings, spec = load_document(source.config, source.cluster, source.secrets)
+        if spec is not None and spec.secondary_targets:
+            _list_across(
+                list_targets(source, spec, settings.prefix, (), tiers=True), settings, selection, output
+            )
+            return
     selected = select_backups(source, tiers=True)
     every = selected.backups()
     backups = selection.of(every)
@@ -150,6 +162,45 @@ def _list_one(source: ClusterSelection, selection: Selection, output: str) -> No
     _tell_left_out(len(every) - len(backups))
     if count := sum(backup.archived for backup in backups):
         print_message(f"{count} archived: bao-backup download KEY prints the command that thaws one")
+
+
+def _list_across(targets: Targets, settings: RunSettings, selection: Selection, output: str) -> None:
+    """Each backup once, as the first target that has it knows it, with the state of each copy."""
+    if not targets.answered:
+        raise targets.silent[PRIMARY]
+    now, signed_only = datetime.now(UTC), bool(settings.trusted_keys)
+    copies: dict[str, dict[str, StoredBackup]] = {}
+    for target in targets.answered:
+        for backup in target.backups:
+            copies.setdefault(backup.key, {})[target.name] = backup
+    if selection.latest:
+        deciding = {each.name for each in targets.answered if each.decides}
+        copies = {key: each for key, each in copies.items() if deciding & each.keys()}
+    every = sorted((next(iter(each.values())) for each in copies.values()), key=age_order, reverse=True)
+    backups = selection.of(every)
+    if output == "json":
+        entries = [
+            msgspec.to_builtins(backup)
+            | {"targets": {name: {"good": each.good} for name, each in copies[backup.key].items()}}
+            for backup in backups
+        ]
+        listing = _as_json(targets.answered[0].store.location, settings.prefix, backups, entries)
+        print_json(listing | {"silentTargets": list(targets.silent)})
+        return
+    rows = [
+        (
+            *row[:-1],
+            ", ".join(
+                name if each.good else f"{name} ({state_in_words(each, now, signed_only=False)})"
+                for name, each in copies[row[-1]].items()
+            ),
+            row[-1],
+        )
+        for row in _rows(backups, signed_only=signed_only)
+    ]
+    print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
+    print_message(f"{_count(backups)} in {count_in_words(len(targets.answered), 'target')}, {_size(backups)}")
+    _tell_left_out(len(every) - len(backups))
 
 
 def _list_all(source: ClusterSelection, selection: Selection, output: str) -> None:

@@ -10,7 +10,12 @@ import click
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.commands.catalog.verify import print_verdicts
 from bao_backup.cli.selection.backups import time_options
-from bao_backup.cli.selection.cluster import ClusterSelection, secrets_beside, selection_options
+from bao_backup.cli.selection.cluster import (
+    ClusterSelection,
+    load_document,
+    secrets_beside,
+    selection_options,
+)
 from bao_backup.cli.selection.target import SelectedBackups, open_target, select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
@@ -116,6 +121,8 @@ def _settings_for(
     if settings is None or spec is None or source.config is None:
         return settings
     if name is not None:
+        # --target-name has left only its own target in the selection.
+        spec = load_document(source.config, source.cluster, source.secrets)[1] or spec
         return settings_of_copy(settings, spec, name, secrets_beside(source.config, source.secrets))
     if spec.copy is None and len(spec.secondaries) > 1:
         hint = f"give --into with one of {', '.join(spec.target_names[1:])}"

@@ -12,6 +12,7 @@ import click
 
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.names import Task
@@ -107,6 +108,7 @@ def _age(text: str) -> timedelta:
 @result_option
 @quiet_option
 @announced("prune")
+@each_target(lambda options, there: there.policy is not None and not options["given"])
 def prune_command(
     *,
     source: ClusterSelection,
@@ -120,7 +122,8 @@ def prune_command(
 ) -> int:
     """Apply the retention policy to the cluster's backups, and print the reason for each decision.
 
-    The newest proven backup is never dropped. Files with other names are never deleted.
+    Without rules in options, each target with a policy is pruned. The newest proven backup is never dropped.
+    Files with other names are never deleted.
     """
 
     def load() -> PruneOrder:

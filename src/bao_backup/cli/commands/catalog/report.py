@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
+from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.report import Report
 from bao_backup.core.catalog.report_text import (
@@ -49,6 +50,7 @@ Examples:
     metavar="TIME",
     help="The beginning: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
 )
+@each_target(lambda options, _: options["output"] != "html")
 def report_command(*, source: ClusterSelection, output: str, since: str) -> None:
     """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO.
 
@@ -71,6 +73,8 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> None
         config = source.config if source.target is None else None
         with open_document(config, source.cluster) if config else nullcontext() as document:
             write_out(format_page(report, document))
+        if selected.spec is not None and selected.spec.secondary_targets:
+            print_message("this page is about the primary target; --target-name makes that of another")
     else:
         _print(report)
 

@@ -10,6 +10,7 @@ from click.core import ParameterSource
 
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, last_read
@@ -62,6 +63,7 @@ when its bytes are wrong.
 @result_option
 @quiet_option
 @announced("scrub")
+@each_target()
 def scrub_command(
     *,
     source: ClusterSelection,

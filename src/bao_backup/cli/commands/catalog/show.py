@@ -53,7 +53,7 @@ Examples:
 @key_argument
 def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     """Show the receipt of the backup KEY: a full key, its last part, its short id, or "latest"."""
-    selected = select_backups(source, tiers=True)
+    selected = select_backups(source, key="" if source.target else key, tiers=True, stand_in=False)
     backup = selected.find(key)
     if not backup.proven and not backup.damaged:
         raise ObjectNotFoundError(

@@ -76,7 +76,7 @@ def verify_command(
         raise ConfigurationError("choose what to verify", why, hint="leave them out")
 
     def load() -> VerifyRequest:
-        selected = select_backups(source, key=key or "")
+        selected = select_backups(source, key=key or "", stand_in=False)
         if key is not None:
             backups = [selected.find_readable(key)]
         else:

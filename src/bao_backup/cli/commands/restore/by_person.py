@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.cli.commands.restore.order import RestoreOrder
 from bao_backup.cli.commands.restore.text import (
@@ -59,6 +61,8 @@ class PersonOrder(RestoreOrder):
             raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
         self.choice = with_server_of_shell(self.source, self.choice)
         self.settings = settings_of(self.source, self.choice)
+        if self.settings.other_sources:
+            self.settings = replace(self.settings, unattended=self.yes)
         _check_files(self.choice)
         self._check_manager(self.settings)
         return self.settings

@@ -44,7 +44,7 @@ UNSEEN = timedelta(seconds=30)
 #: The supported options. Everything else comes from the cluster's document.
 _HERE = {
     *("--kubernetes", "--kubeconfig", "--context", "--cluster", "--key", "--latest", "--before", "--force"),
-    "--accept-other-keys",
+    *("--accept-other-keys", "--target-name"),
     *("--no-safety-backup", "--yes", "--expect-sha256", "--expect-version", "--expect-cluster-id"),
     *("--deadline", "--output", "--verbose"),
 }
@@ -82,7 +82,7 @@ def restore(
         raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
     now = datetime.now(UTC)
     found = _find(manager, source.cluster)
-    wanted = document_of(found.document, choice, now)
+    wanted = document_of(found.document, choice, now, source.target_name)
     document = with_api(manager, lambda api: fit_to_crd(api, found.known, wanted))
     with stopped_by_signals() as stop:
         for line in _in_words(found, document, now):
@@ -111,11 +111,14 @@ def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
     return _ClusterToRestore(known, document)
 
 
-def document_of(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -> Json:
+def document_of(
+    cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None = None
+) -> Json:
     """The OpenBaoRestore for these options. Raises DocumentError if no Job can execute it."""
     names, deadline = cluster.metadata, ceil(deadline_of(choice).total_seconds())
     expected = {
         "expectedDigest": f"sha256:{choice.sha256.lower().removeprefix('sha256:')}" if choice.sha256 else "",
+        "targetName": target,
         "expectedVersion": choice.version,
         "expectedClusterID": choice.cluster_id,
     }

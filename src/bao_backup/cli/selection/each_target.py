@@ -1,0 +1,88 @@
+"""Runs a command once for each target of the document, and joins its answers."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+import msgspec
+
+from bao_backup.blocking import within
+from bao_backup.cli.announce import announce, announced_result
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.run.result import failed
+from bao_backup.executor.frame import LOAD_SECONDS
+from bao_backup.terminal.output import collecting_json, print_error, print_json, write_out
+
+Command = Callable[..., Any]
+#: Whether the command with these options is for a secondary target, which has this configuration.
+Applies = Callable[[Mapping[str, Any], BackupSpec], bool]
+
+
+def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[Command], Command]:
+    """Decorate a command that takes `source` and `output`, directly above its function.
+
+    Its JSON stays that of the primary target, with that of the others in `secondaryTargets`. The exit code
+    and the result are those of the first target that failed.
+    """
+
+    def decorate(command: Command) -> Command:
+        @functools.wraps(command)
+        def run(*arguments: Any, source: ClusterSelection, **options: Any) -> Any:
+            names = _secondary_names(source, lambda there: applies(options, there))
+            once = functools.partial(command, *arguments)
+            return _run_each(once, source, options, names) if names else once(source=source, **options)
+
+        return run
+
+    return decorate
+
+
+def _secondary_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool]) -> list[str]:
+    config = source.config
+    if config is None or source.target is not None or source.target_name:
+        return []
+
+    def read() -> list[str]:
+        with open_document(config, source.cluster) as document:
+            backup = document.spec.backup
+            return [t.name for t in backup.secondary_targets if applies(backup.at(t.name))] if backup else []
+
+    # The command reports a document that cannot be read.
+    with suppress(BaoBackupError, TimeoutError):
+        return within(LOAD_SECONDS, read)
+    return []
+
+
+def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any], names: list[str]) -> int:
+    answers: dict[str, Any] = {}
+    first_code, first_result = 0, None
+    for name in (PRIMARY, *names):
+        if options["output"] != "json":
+            write_out(f"{'' if name == PRIMARY else chr(10)}target {name}:")
+        started, stopped = datetime.now(UTC), False
+        with collecting_json() as printed:
+            try:
+                code = command(source=replace(source, target_name=name), **options) or 0
+            except BaoBackupError as error:
+                code, stopped = print_error(error, verbose=False), error.reason == InterruptedRunError.reason
+                announce(failed(error, started=started, finished=datetime.now(UTC)))
+                printed[:] = printed or [{"reason": error.reason, "message": error.message}]
+        answers[name] = msgspec.json.decode(msgspec.json.encode(printed[0])) if printed else {}
+        if code and not first_code:
+            first_code, first_result = code, announced_result()
+            options = options | ({"result": None} if "result" in options else {})
+        if stopped:
+            break
+    if first_result is not None:
+        announce(first_result)
+    if options["output"] == "json":
+        print_json({**answers.pop(PRIMARY), "secondaryTargets": answers})
+    return first_code

@@ -1,0 +1,168 @@
+"""With a document, reading commands see all targets. The primary and the fallbacks decide `latest`."""
+
+import shutil
+
+import pytest
+import yaml
+from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
+from tests.cli.world import World
+
+
+@pytest.fixture
+def targets(world):
+    """Adds the targets `near`, a fallback, and `far` to the document, and returns them as worlds."""
+
+    def add():
+        document = yaml.safe_load(world.config.read_text())
+        worlds = {name: World(world.folder / name) for name in ("near", "far")}
+        for each in worlds.values():
+            each.target.mkdir(parents=True)
+        document["spec"]["backup"]["secondaryTargets"] = [
+            {
+                "name": name,
+                "fallback": name == "near",
+                "target": {"provider": "file", "path": str(each.target)},
+            }
+            for name, each in worlds.items()
+        ]
+        world.configure(document)
+        return worlds.values()
+
+    return add
+
+
+def latest(command, *options):
+    """The key that `latest` means."""
+    return command("show", "latest", "-o", "json", *options).json["key"]
+
+
+def damage(command, world, key):
+    """Flip a bit, and let verify record it."""
+    body = bytearray((world.target / key).read_bytes())
+    body[len(body) // 2] ^= 1
+    (world.target / key).write_bytes(body)
+    assert command("verify", key).code == 6
+
+
+def test_list_says_where_each_backup_is(command, world, targets):
+    """And which target did not answer."""
+    near, far = targets()
+    first, _, own = world.add(0), far.add(0), near.add(1)
+    listed = command("list", "-o", "json").json
+    assert {each["key"]: list(each["targets"]) for each in listed["backups"]} == {
+        own: ["near"],
+        first: ["primary", "far"],
+    }
+    assert "primary, far" in command("list").out
+    assert [
+        each["key"] for each in command("list", "--target-name", "far", "-o", "json").json["backups"]
+    ] == [first]
+    shutil.rmtree(near.target)
+    answer = command("list", "-o", "json")
+    assert (answer.json["silentTargets"], "near did not answer" in answer.err) == (["near"], True)
+
+
+def test_only_trusted_targets_decide_what_is_latest(command, world, targets):
+    """A backup that only another target has must be named."""
+    near, far = targets()
+    first, planted = world.add(0), far.add(5)
+    assert latest(command) == first == command("list", "--latest", "-o", "json").json["backups"][0]["key"]
+    assert latest(command, "--target-name", "far") == planted
+    assert command("show", planted, "-o", "json").json["key"] == planted
+    own = near.add(1)
+    assert latest(command) == own
+    world.add(2)
+    assert latest(command) not in {own, planted}
+
+
+@pytest.mark.parametrize("name", ["near", "far"])
+@pytest.mark.parametrize("same", [True, False])
+def test_a_copy_stands_in_only_with_the_same_digest(command, world, targets, name, same):
+    """Otherwise `latest` is the backup before it."""
+    other = dict(zip(("near", "far"), targets(), strict=True))[name]
+    older, key = world.add(0), world.add(1)
+    expected = (world.target / (key if same else older)).read_bytes()
+    other.add(1, body=expected)
+    damage(command, world, key)
+    answer = command("download", "latest", "file.snap")
+    assert (answer.code, (world.folder / "file.snap").read_bytes()) == (0, expected)
+    assert (f"in the target {name}" in answer.err) == same
+    assert (command("download", key, "named.snap").code == 0) == same
+
+
+def test_a_damaged_backup_is_repaired_from_a_copy(command, world, targets):
+    """By the names of both targets."""
+    _, far = targets()
+    key, _ = world.add(0), far.add(0)
+    damage(command, world, key)
+    assert command("copy", "--target-name", "far", "--into", "primary").code == 0
+    assert command("verify", key).code == 0
+
+
+def test_scrub_report_and_check_cover_every_target(command, world, targets):
+    """The first failure is the exit code, and the JSON has each answer."""
+    near, far = targets()
+    key, _, _ = world.add(0), near.add(0), far.add(0)
+    (far.target / key).write_bytes(bytes(len((far.target / key).read_bytes())))
+    scrub = command("scrub", "-o", "json", "--every-days", "1")
+    assert (scrub.code, list(scrub.json["secondaryTargets"])) == (6, ["near", "far"])
+    report = command("report", "--since", "2026-01-01", "-o", "json").json
+    good = [each["backups"][0]["good"] for each in (report, *report["secondaryTargets"].values())]
+    assert good == [True, True, False]
+    shutil.rmtree(near.target)
+    checked = command("check", "-o", "json").json["secondaryTargets"]
+    assert [checked[name]["exitCode"] for name in ("near", "far")] == [5, 0]
+
+
+def test_rules_in_options_prune_one_target(command, world):
+    """Without them, each target is pruned by its own."""
+    far = World(world.folder / "far")
+    own = {
+        "name": "far",
+        "retention": {"maxCount": 3},
+        "target": {"provider": "file", "path": str(far.target)},
+    }
+    world.configure(world.document(retention={"maxCount": 4}, secondaryTargets=[own]))
+    for day in range(5):
+        world.add(day), far.add(day)
+
+    def counts():
+        return [len(list(each.target.rglob("*.snap"))) for each in (world, far)]
+
+    assert (command("prune", "--max-count", "2").code, counts()) == (0, [2, 5])
+    assert (command("prune").code, counts()) == (0, [2, 3])
+
+
+def test_a_secondary_target_has_its_own_permissions(command, world):
+    """It deletes backups only with a retention."""
+
+    def actions(**own):
+        secondary = {"name": "far", "target": {"bucket": "far"}, **own}
+        world.configure(world.document(secondaryTargets=[secondary]))
+        printed = command("policy", "store", "--target-name", "far", "-o", "json").json
+        statements = printed["store"]["files"]["store-policy.json"]["Statement"]
+        return {
+            action
+            for each in statements
+            if str(each["Resource"]).endswith("prod/*")
+            for action in each["Action"]
+        }
+
+    assert actions(retention={"maxCount": 3}) - actions() >= {"s3:DeleteObject"}
+    assert "s3:PutObject" in actions()
+
+
+def test_a_restore_finds_the_backup_in_the_fallback(command, world, server, targets):
+    """Unattended, it stops while a trusted target is silent, and goes on with a target's name."""
+    site = RestoreWorld(world, server, command)
+    near, _ = targets()
+    shutil.copytree(world.target, near.target, dirs_exist_ok=True)
+    shutil.rmtree(world.target)
+    stopped = command("restore", "--latest", "--yes")
+    assert (stopped.code, "--target-name" in stopped.complaint, site.data["x"]) == (5, True, NEW)
+    assert (command("restore", "--key", site.key, "--yes").code, site.data["x"]) == (0, OLD)
+    assert any("pre-restore" in name for name in near.files())
+    world.target.mkdir()
+    site.cluster.write("x", dict(NEW))
+    answer = command("restore", "--latest", "--yes")
+    assert (answer.code, site.data["x"], "in the target near" in answer.err) == (0, OLD, True)
