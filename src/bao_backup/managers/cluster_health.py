@@ -15,14 +15,17 @@ from bao_backup.adapters.kubernetes.runtime.staleness import StalenessCheck
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesError
-from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.finding import Code, Finding, found
 from bao_backup.core.health.manager import listing_findings
+from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, in_brief
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.health import KnownCluster
 from bao_backup.ports import Clock
 
 #: The same `Ready` is written again only after this time: another operator may remove it at each write.
 REWRITE_AFTER = timedelta(minutes=1)
+#: So long after a restore, a receiver that has not heard of its stale standbys is still told.
+TELL_FOR = timedelta(days=3)
 
 
 class KubernetesClusters:
@@ -69,6 +72,18 @@ class KubernetesClusters:
     def findings(self) -> tuple[Finding, ...]:
         """As `ClusterSource.findings`."""
         return (*self._listing_findings(), *self._runtime.refusals.findings(), *self._staleness.findings)
+
+    def stale_standbys(self, now: datetime) -> Iterator[tuple[str, Finding]]:
+        """What recent restores left to do, each with its cluster. Any thread may ask."""
+        for cached in self._runtime.cache.all_restores():
+            restart = RESTART_REQUIRED.encode() in cached.status and cached.read_status().condition(
+                RESTART_REQUIRED
+            )
+            if restart and now - restart.last_transition_time < TELL_FOR:
+                finding = found(
+                    Code.STALE_STANDBYS, restart.last_transition_time, in_brief(restart), subject=cached.name
+                )
+                yield f"{cached.namespace}/{cached.cluster}", finding
 
     def note_unlisted(self, errors: Sequence[KubernetesError]) -> None:
         """Note the errors of the last listing, if any."""

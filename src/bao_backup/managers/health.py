@@ -81,11 +81,13 @@ class HealthBoard:
     Attributes:
         source: the clusters. None while this manager does not lead.
         deliveries: the last notifications.
+        told_once: gives `Fleet.told_once` for a time, while this manager leads.
     """
 
     def __init__(self, clock: Clock) -> None:
         self.source: ClusterSource | None = None
         self.deliveries: tuple[Delivery, ...] = ()
+        self.told_once: Callable[[datetime], Iterable[tuple[str, Finding]]] = lambda _: ()
         self._clock = clock
         #: Since when the source fails, and the finding once that has lasted.
         self._unread_since: datetime | None = None
@@ -125,7 +127,8 @@ class HealthBoard:
             else:
                 self._assessed, self._unread_since, self._unread = {}, None, ()
             clusters = sorted((each.health for each in self._assessed.values()), key=lambda each: each[:2])
-        return Fleet(now, tuple(clusters), self.own_findings(), leads, self.deliveries)
+        once = tuple(self.told_once(now)) if leads else ()
+        return Fleet(now, tuple(clusters), self.own_findings(), leads, self.deliveries, once)
 
     def _assess_all(self, source: ClusterSource, now: datetime) -> bool:
         """Returns whether the source could be read."""

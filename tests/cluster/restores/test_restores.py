@@ -21,6 +21,9 @@ from tests.cluster.restores.site import (
     until_unlocked,
 )
 from tests.harness.kubernetes import pod_fates
+from tests.harness.receivers import Hook
+
+from bao_backup.core.server.nodes import StaleStandbys, Standby
 
 pytestmark = pytest.mark.servers
 
@@ -52,6 +55,25 @@ def test_a_restore_goes_its_way(site: Site) -> None:
     assert job["metadata"]["ownerReferences"][0]["uid"] == uid
     assert job["spec"]["ttlSecondsAfterFinished"] > 3600
     assert told_at_restore(site, "back")[-2:] == ["RestoreStarted", "RestoreCompleted"]
+
+
+def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) -> None:
+    """The restore is completed all the same."""
+    stale = StaleStandbys(nodes=(Standby(name="bao-1", raft_address="bao-1.bao.here.svc:8201"),))
+    site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
+    site.add()
+    ask_for_restore(site, "back")
+    with Hook() as hook:
+        operator = site.operator("telling", options=[f"--notify={hook.address}"])
+        operator.start()
+        status = until_phase(site, "back", "Completed")
+        until_recorded(site, "back")
+        site.until("the notification", hook.told)
+        operator.stop()
+    (restart,) = [each for each in status["conditions"] if each["type"] == "RestartRequired"]
+    assert "kubectl -n here delete pod bao-1" in restart["message"]
+    assert told_at_restore(site, "back")[-2:] == ["RestoreCompleted", "StaleStandbys"]
+    assert hook.told() == [("firing", "StaleStandbys", f"{site.namespace}/bao")]
 
 
 def test_no_backup_during_a_restore(site: Site) -> None:

@@ -185,6 +185,14 @@ class RestoreContract:
         assert len(set(members)) == len(cluster.addresses)
         assert all(members)
 
+    def test_a_refused_read_is_an_answer(self, cluster: Cluster) -> None:
+        """It has no data."""
+        bao, leader = open_and_log_in(cluster)
+        for login in (True, False):
+            answer = bao.read_own(leader, "sys/policies/acl/default", login=login)
+            assert answer.status in (403, 404)
+            assert answer.data == {}
+
     def test_a_login_that_may_not_even_ask(self, cluster: Cluster) -> None:
         """If the login may not read its own capabilities, they are unknown."""
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)

@@ -18,6 +18,7 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.check.report import CheckReport, result_of
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import encode_result
+from bao_backup.core.server.nodes import StaleStandbys
 
 SIZE, SHA256, RAFT_INDEX = 123_456, "ab" * 32, 4711
 CLUSTER_ID = "5d0f6c1e-7b52-4c7a-9d3e-2a8f41b6c907"
@@ -33,6 +34,7 @@ class Succeeds:
     #: Of a restore: the key of its source where the Job names none, and of what was there before.
     key: str = ""
     safety_key: str = ""
+    stale_standbys: StaleStandbys | None = None
     size: int = SIZE
     retention: RetentionOutcome | None = None
     #: Seconds in which it is seen running.
@@ -154,6 +156,7 @@ def _success(pod: Mapping[str, Any], fate: Succeeds, started: datetime, finished
         exit_code=0,
         key=key,
         safety_key=fate.safety_key,
+        stale_standbys=fate.stale_standbys,
         size=fate.size,
         sha256=SHA256,
         started=started,

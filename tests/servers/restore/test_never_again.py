@@ -41,7 +41,13 @@ def test_another_seal(tmp_path: Path, site: Site, in_folder: FolderPlace, backup
         assert new.read_secret("x") == NEW
         taken = restore(site, in_folder, new, "--force", "--accept-other-keys")
         assert "RestoreSealed" in taken.err, taken.err
-        assert "if the backup has another seal, configure that first" in taken.err
+        step = (
+            f"the seal of the backup (static, key {backup})"
+            if backup
+            else "another seal, configure that first"
+        )
+        assert step in taken.err
+        assert ("waits for the unseal keys" in taken.err) == (not backup)
         start_with(new, seal_of(backup))
         new.unseal_key, new.root_token = old.unseal_key, old.root_token
         new.unseal(new.nodes[0])

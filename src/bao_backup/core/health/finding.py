@@ -65,6 +65,7 @@ class Code(StrEnum):
     STATE_LOST = "StateLost"
     RECEIVER_FAILING = "ReceiverFailing"
     RECEIVER_UNKNOWN = "ReceiverUnknown"
+    STALE_STANDBYS = "StaleStandbys"
 
 
 class CodeFacts(NamedTuple):
@@ -115,7 +116,10 @@ CODES = {
     Code.STATE_LOST: CodeFacts(_WARNING, "find out what deletes files in the state directory"),
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "name a receiver that the manager has, or add it there"),
+    Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart them now, one at a time; do not restore again"),
 }
+#: Nothing shows a manager when these end. So they are only told, once, and count in no health.
+TOLD_ONCE = frozenset({Code.STALE_STANDBYS})
 #: The findings of work that reads stored backups.
 _OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}

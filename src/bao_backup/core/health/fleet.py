@@ -57,6 +57,8 @@ class Fleet(NamedTuple):
     leads: bool = True
     #: The last notifications of this process, oldest first.
     deliveries: tuple[Delivery, ...] = ()
+    #: NAMESPACE/NAME of a cluster, and what its receivers are told once.
+    told_once: tuple[tuple[str, Finding], ...] = ()
 
     @property
     def worst(self) -> Severity | None:

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.finding import Finding, Severity
+from bao_backup.core.health.finding import TOLD_ONCE, Finding, Severity
 from bao_backup.core.health.roster import Roster
 from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.receivers import receivers_for
@@ -119,7 +119,10 @@ def observe(
         ending: how a missing finding has ended, given its beginning. None: nothing shows that it has.
         unsure: the codes whose absence says nothing yet.
     """
-    after = {name: dict(own) for name, own in ledger.items()}
+    after = {
+        name: {key: entry for key, entry in own.items() if key in current or key.code not in TOLD_ONCE}
+        for name, own in ledger.items()
+    }
     for own in after.values():
         for key, entry in own.items():
             if key in current and entry.ended:
@@ -164,7 +167,8 @@ def owed(
         elif key in current and name in _audience(key, current[key].chosen, names):
             if entry.told is None or not {*_causes(current[key].finding)} <= {*(entry.causes or ())}:
                 notices.append(notice_of(key.cluster, current[key].finding, State.FIRING))
-            elif abs(now - entry.told) >= REMIND_EVERY[entry.severity]:  # the clock may have been set back
+            # The clock may have been set back.
+            elif abs(now - entry.told) >= REMIND_EVERY[entry.severity] and key.code not in TOLD_ONCE:
                 notices.append(notice_of(key.cluster, current[key].finding, State.REMINDER))
     return tuple(sorted(notices, key=lambda n: (n.over, n.severity != Severity.CRITICAL, n.state, _key(n))))
 
@@ -184,7 +188,7 @@ def message_of(ledger: Ledger, name: str, notices: tuple[Notice, ...], source: s
         time=now,
         source=source,
         notices=notices,
-        open=sum(not entry.ended for entry in own.values()),
+        open=sum(not entry.ended and key.code not in TOLD_ONCE for key, entry in own.items()),
     )
 
 
@@ -195,7 +199,7 @@ def delivered(ledger: Ledger, name: str, notices: Iterable[Notice], now: datetim
         key = _key(notice)
         if notice.over and own[key].ended:
             del own[key]
-        elif not notice.over and own[key].severity == notice.severity:
+        elif not notice.over and key in own and own[key].severity == notice.severity:
             causes = tuple(dict.fromkeys((*_causes(notice), *(own[key].causes or ()))))[:_MOST_CAUSES]
             own[key] = replace(own[key], told=now.replace(microsecond=0), causes=causes)
     return ledger | {name: own}

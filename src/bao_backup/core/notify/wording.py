@@ -35,6 +35,7 @@ _SENTENCES: dict[str, str] = {
     Code.PRUNE_OVERDUE: "Old backups of {} were not deleted in time",
     Code.PROBABLE_MISTAKE: "The document of {} probably has a mistake",
     Code.STATE_LOST: "The manager's state was deleted",
+    Code.STALE_STANDBYS: "{} is restored, but its standbys still use the old policies and mounts",
     Code.RECEIVER_FAILING: "Notifications may not arrive",
     Code.RECEIVER_UNKNOWN: "A document names a receiver that does not exist",
 }

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.backups import awaits_retry
 from bao_backup.core.health.evidence import Absence, absence_of
-from bao_backup.core.health.finding import Code, Finding, Severity, found, worst_first
+from bao_backup.core.health.finding import TOLD_ONCE, Code, Finding, Severity, found, worst_first
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.roster import Roster, follow, removals
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
@@ -206,7 +206,11 @@ class Dispatcher:
             return
         own = [each for each in fleet.clusters if name in receivers_for(each.notify, told.keys())]
         keys = (key for key in current if not own or key in ledger.entries.get(name, {}))
-        notices = [notice_of(key.cluster, current[key].finding, State.REMINDER) for key in keys]
+        notices = [
+            notice_of(key.cluster, current[key].finding, State.REMINDER)
+            for key in keys
+            if key.code not in TOLD_ONCE
+        ]
         message = Message(
             id=f"msg_{uuid5(NAMESPACE_URL, f'{name} {self._source} {start}').hex}",
             kind=Kind.SUMMARY,
@@ -285,6 +289,9 @@ def _findings_of(fleet: Fleet, roster: Roster) -> dict[Key, Open]:
             if not awaits_retry(each, cluster.status, fleet.at):
                 chosen = roster.get(cluster.place, cluster).notify
                 current[Key(cluster.place, each.code, each.subject)] = Open(each, chosen)
+    for place, each in fleet.told_once:
+        chosen = next((cluster.notify for cluster in fleet.clusters if cluster.place == place), ())
+        current[Key(place, each.code, each.subject)] = Open(each, chosen)
     return current
 
 

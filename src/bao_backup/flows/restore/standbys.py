@@ -17,6 +17,7 @@ from bao_backup.core.restore.standby_check import (
 )
 from bao_backup.core.restore.standbys import find_standbys, needing_restart, standby_at
 from bao_backup.core.server.nodes import Leader, Node, NodeState, Standby
+from bao_backup.core.server.routes import Balancing
 from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.snapshot.reader import read_beginning
 from bao_backup.flows.cancellation import Cancellation
@@ -103,11 +104,17 @@ def check_nodes(
     Only the given addresses are asked. `undone` gives None if the data from before the restore is unknown.
     Raises LeaderLostError.
     """
-    nodes = bao.nodes()
+    # Through a load balancer, a stale standby could answer for the leader.
+    active = [node.leader for node in bao.nodes() if node.leader]
+    own = [each for each in active if bao.route(each).balancing is Balancing.NONE]
+    leader, nodes = own[0] if own else leader, bao.nodes()
     known = read_membership(bao, leader, cancellation)
     standbys, spare = _match(bao, leader, nodes, known)
     if not standbys:
         return ()
+    if not own:
+        why = "no given address is the leader's alone: name each node with --to"
+        return tuple(NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in standbys)
     given = {(node.address, node.ip) for node in nodes}
     asked = [each for each in standbys if (each.address, each.ip) in given]
     others = [each for each in standbys if each not in asked]
@@ -116,6 +123,8 @@ def check_nodes(
     if len(others) > sum(each.state is not Freshness.NOT_CHECKED for each in checks[len(asked) :]):
         why = "no given address is known to be its own: name each node with --to"
         checks += [NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in others]
+    if not bao.read_own(leader, "sys/leader", login=False).data.get("is_self"):
+        raise LeaderLostError(f"compare the standbys with {leader.address}", "it is not the leader any more")
     first = Standby(name=leader.address, address=leader.address, ip=leader.ip)
     return (NodeCheck(node=first, state=Freshness.FRESH, why="it leads"), *checks)
 

@@ -1,0 +1,27 @@
+"""What no manager can see the end of is told once."""
+
+from datetime import timedelta
+
+from tests.flows.notify.test_dispatcher import BACKED_UP, DOCUMENT, START, Scene
+
+from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+
+STALE = (("ns/a", found(Code.STALE_STANDBYS, START, "restart the standbys b", subject="back")),)
+
+
+def test_it_has_no_reminder_and_no_end():
+    """It waits for a receiver that is down, goes to those of its cluster, and outlives a restart."""
+    scene = Scene("ops", "team")
+    cluster = ClusterHealth("ns", "a", "a", BACKED_UP, (), None, lambda: DOCUMENT, ("team",))
+    for down, once in ((True, STALE), (False, STALE), (False, STALE), (False, ())):
+        scene.restart()
+        scene.inboxes["team"].down = down
+        scene.seconds += 100_000
+        for _ in range(2):
+            fleet = Fleet(START + timedelta(seconds=scene.seconds), (cluster,), told_once=once)
+            scene.dispatcher.step(fleet, scene.inboxes)
+            scene.dispatcher.wait(30)
+    (message,) = scene.inboxes["team"]
+    assert "restart the standbys b" in message.text
+    assert (message.open, scene.inboxes["ops"], fleet.worst) == (0, [], None)
