@@ -79,6 +79,7 @@ class Dispatcher:
         always: bool = False,
     ) -> None:
         self._always = always
+        self._unseen = set(_FORGOTTEN_BY_RESTART)
         self._deliveries: deque[Delivery] = deque(maxlen=_MOST_SHOWN)
         self._source, self._clock, self._log = source, clock, log
         self._ledger = SavedLedger(store, lambda error: log(error.message, error))
@@ -143,13 +144,14 @@ class Dispatcher:
             self._sync()
         ledger.roster = follow(ledger.roster, fleet)
         current = _findings_of(fleet, ledger.roster)
+        self._unseen -= {each.code for each in fleet.findings}
         clusters = cache(lambda: {each.place: each for each in fleet.clusters})
         ledger.entries = observe(
             ledger.entries,
             current,
             told.keys(),
             ending=lambda key, since: self._ending(key, since, clusters().get(key.cluster), fleet.at),
-            unsure=_FORGOTTEN_BY_RESTART if self._clock.monotonic() - self._began < SETTLE else (),
+            unsure=self._unseen if self._clock.monotonic() - self._began < SETTLE else (),
         )
         if stored:
             self._sync()
