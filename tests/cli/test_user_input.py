@@ -1,0 +1,157 @@
+"""One reader for what users give: nobody reads beside it, and it refuses by the name of a limit."""
+
+import ast
+import json
+import os
+import threading
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+import yaml
+from tests.core.snapshot.archives import GENUINE
+
+import bao_backup
+from bao_backup import user_input
+from bao_backup.adapters.documents import read_documents
+from bao_backup.core.decoding import DEEPEST, WIDEST
+from bao_backup.core.errors.configuration import ConfigurationError
+
+SOURCE = Path(bao_backup.__file__).parent
+#: The modules that read something else than a user's text, and what that is.
+OWN = {
+    "user_input.py": "the reader",
+    "adapters/audit_trail.py": "the pod's token",
+    "adapters/documents.py": "one number of a document that was read",
+    "adapters/drill/": "/proc, and the files of a drill's server",
+    "adapters/kubernetes/api/connection.py": "the pod's namespace and token",
+    "adapters/kubernetes/crds/schedules.py": "the package tzdata",
+    "adapters/local/": "the state directory",
+    "adapters/notify/ledger_file.py": "the state directory",
+    "adapters/snapshot_file.py": "a snapshot, as a stream",
+    "adapters/storage/s3/endpoints.py": "the package botocore",
+    "cli/commands/convert.py": "what it wrote",
+    "cli/commands/init/": "what it wrote",
+    "cli/commit.py": "this package",
+    "pages/rendering.py": "this package",
+    "terminal/output.py": "this package",
+}
+PARSERS = {"load", "load_all", "loads", "safe_load", "safe_load_all", "full_load"}
+
+
+def reads_of(source):
+    """The calls that read a whole file or the standard input, or that parse YAML or TOML."""
+    for node in ast.walk(ast.parse(source)):
+        if not isinstance(node, ast.Call):
+            continue
+        called = ast.unparse(node.func)
+        owner, _, name = called.rpartition(".")
+        modes = [each.value for each in node.args if isinstance(each, ast.Constant)]
+        if (
+            (owner and name in {"read_text", "read_bytes"} and owner != "user_input")
+            or (name == "open" and ({"r", "rb"} & set(modes) or (not owner and not modes)))
+            or (owner.startswith("sys.stdin") and name in {"read", "readlines"})
+            or (owner in {"yaml", "tomllib"} and name in PARSERS)
+            or called == "click.File"
+        ):
+            yield f"{node.lineno}: {called}"
+
+
+def test_nobody_reads_beside_the_reader():
+    """A new caller uses `user_input`, or says here what else it reads."""
+    found = {str(file.relative_to(SOURCE)): list(reads_of(file.read_text())) for file in SOURCE.rglob("*.py")}
+    assert {name: calls for name, calls in found.items() if calls and not name.startswith(tuple(OWN))} == {}
+    reading = [name for name, calls in found.items() if calls]
+    assert [each for each in OWN if not any(name.startswith(each) for name in reading)] == []
+
+
+PROVE = ("prove", str(GENUINE))
+TARGET = ("list", "--target", "s3://bucket?endpoint=http://127.0.0.1:9")
+SERVER = ("backup", "--target", "file:///TARGET", "--address", "https://127.0.0.1:9", "--wait", "0s")
+READERS = {
+    "documents": ("list", "--config", "FILE"),
+    "receivers": ("notify", "test", "--notify-file", "FILE"),
+    "configuration": ("convert", "FILE", "--file", "new.yaml"),
+    "unseal keys": (*PROVE, "--unseal-keys", "FILE"),
+    "credentials": (*TARGET, "--credentials", "FILE"),
+    "trusted key": (*TARGET, "--trusted-key", "FILE"),
+    "CA": (*SERVER, "--ca-file", "FILE", "--token-file", "secrets/token/token"),
+}
+
+
+@pytest.mark.parametrize("name", READERS)
+def test_a_file_that_is_too_large(command, world, name):
+    """It is refused before it is read."""
+    with open("large", "wb") as file:
+        file.truncate(
+            1 + (user_input.DOCUMENTS if name in {"documents", "configuration"} else user_input.LIST)
+        )
+    words = (each.replace("FILE", "large").replace("/TARGET", str(world.target)) for each in READERS[name])
+    answer = command(*words, config=None)
+    assert answer.code == 1
+    assert "larger than the limit of" in answer.out + answer.err
+
+
+def test_a_pipe_that_does_not_end(tmp_path):
+    """It has no size to ask for."""
+    os.mkfifo(pipe := tmp_path / "pipe")
+
+    def write():
+        with suppress(BrokenPipeError), pipe.open("wb", buffering=0) as out:
+            for _ in range(100):
+                out.write(bytes(user_input.SMALL))
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    with pytest.raises(ConfigurationError, match="limit of 1 MiB"):
+        user_input.read_bytes(pipe, "read it")
+    writer.join()
+
+
+DEEP, WIDE = "[" * 5000 + "]" * 5000, f"[{'1,' * WIDEST}1]"
+SHAPES = {
+    "deep.yaml": (f"a: {DEEP}", "100 levels"),
+    "indented.yaml": ("".join(f"{' ' * level}a:\n" for level in range(DEEPEST + 1)), "100 levels"),
+    "dashes.yaml": ("- " * 100_000, "100 levels"),
+    "deep.json": (DEEP, "100 levels"),
+    "a little deep.json": ("[" * 101 + "]" * 101, "100 levels"),
+    "deep.toml": (f"a = {DEEP}", "100 levels"),
+    "dotted.toml": ("a." * 100_000 + "a = 1", "100 levels"),
+    "wide.yaml": (f"a: {WIDE}", "100,000 entries"),
+    "wide.json": (WIDE, "100,000 entries"),
+    "wide.toml": (f"a = {WIDE}", "100,000 entries"),
+    "many.json": ("[" + "[],[],[],[],[]," * 1_000_000, "5,000,000 values"),
+    "aliases.yaml": (f"a: &a [{'1,' * 9999}1]\nb: [{'*a,' * 999}*a]", "5,000,000 values"),
+}
+
+
+@pytest.mark.parametrize("name", SHAPES)
+def test_a_shape_beyond_a_limit(command, name):
+    """In each format."""
+    text, limit = SHAPES[name]
+    Path(name).write_text(text)
+    answer = command("convert", name, "--file", "new.yaml", config=None)
+    assert answer.code == 1
+    assert f"the limit is {limit}" in answer.complaint
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("form", ["list", "json"])
+def test_ten_thousand_clusters_in_one_file(world, form):
+    """The limits lie above real use."""
+    items = [world.document(f"cluster-{number}") for number in range(10_000)]
+    listed = {"kind": "List", "items": items}
+    if form == "json":
+        file = world.folder / "all.json"
+        file.write_text(json.dumps(listed, indent=4), "utf-16", newline="\r\n")
+    else:
+        file = world.config
+        file.write_text(json.dumps(listed))
+    assert [each.content for each in read_documents(file)] == items
+
+
+def test_a_foreign_list_is_no_list_of_objects(command, world):
+    """It is ignored, like any other foreign document."""
+    foreign = {"apiVersion": "example.org/v1", "kind": "AllowList", "items": ["10.0.0.0/8"]}
+    world.config.write_text(yaml.safe_dump_all([foreign, world.document()]))
+    assert command("list").code == 0
