@@ -184,7 +184,7 @@ def stopped_by_signals(*, last: bool = False) -> Iterator[Cancellation]:
         if number == signal.SIGINT:
             acknowledge_interrupt()
             signal.signal(signal.SIGINT, signal.SIG_DFL)
-        stop.cancel(f"ended by {signal.Signals(number).name}")
+        stop.cancel(f"ended by {signal.Signals(number).name}", by_person=number == signal.SIGINT)
 
     before = {number: signal.signal(number, cancel_run) for number in (signal.SIGTERM, signal.SIGINT)}
     try:

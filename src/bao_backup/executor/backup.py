@@ -127,7 +127,7 @@ def execute_backup(
         return taken, finish
 
     try:
-        taken, finish = context.cancellation.wait_for(take)
+        taken, finish = context.cancellation.wait_for(take, hasty=True)
     except BaoBackupError as error:
         result = failed(
             error,

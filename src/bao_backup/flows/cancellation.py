@@ -16,6 +16,8 @@ T = TypeVar("T")
 
 #: Seconds that a cancelled run has to clean up: more than the abort of an upload, less than `serve` waits.
 GRACE = 15.0
+#: Work that has not noticed Ctrl-C after so many seconds is blocked.
+NOTICE_WITHIN = 2.0
 #: A waiting run notices a cancellation after at most so many seconds.
 LONGEST_NAP = 0.1
 
@@ -35,16 +37,16 @@ class Cancellation:
         self._limit = seconds
         self._deadline = None if seconds is None else clock.monotonic() + seconds
         self._setting: str | None = ""
-        self._asked = False
+        self._asked = self._by_person = self._noticed = False
         self._why = ""
         self._closers: list[Callable[[], None]] = []
         self._pause_limit: float | None = None
         self._checked = time.monotonic()
 
-    def cancel(self, why: str) -> None:
+    def cancel(self, why: str, *, by_person: bool = False) -> None:
         """Cancel the run. Safe in a signal handler. Only the first reason counts."""
         if not self._asked:
-            self._why = why
+            self._why, self._by_person = why, by_person
             self._asked = True
         self.wake()
 
@@ -84,6 +86,7 @@ class Cancellation:
     def error(self) -> BaoBackupError | None:
         """The reason why the run must end now. None if it may continue."""
         if self._asked:
+            self._noticed |= threading.current_thread() is not threading.main_thread()
             return InterruptedRunError("run", self._why)
         if self.remaining == 0.0:
             hint = f"raise {self._setting}, or find out what is slow" if self._setting else None
@@ -99,20 +102,24 @@ class Cancellation:
         if error is not None:
             raise error
 
-    def wait_for(self, work: Callable[[], T], grace: float = GRACE, *, reads_only: bool = False) -> T:
+    def wait_for(
+        self, work: Callable[[], T], grace: float = GRACE, *, reads_only: bool = False, hasty: bool = False
+    ) -> T:
         """Do the work in a thread, so that the run ends also while a system call or a library is blocked.
 
         Raises the work's error, or this run's if the work outlasts it by `grace` seconds. Work that only
-        reads gets no grace after a signal.
+        reads gets no grace after a signal. `hasty` work gets none after Ctrl-C if it is blocked.
         """
         returned: list[T] = []
         self._checked = time.monotonic()
-        call, give_up_at = Call(lambda: returned.append(work())), None
+        call, ended_at = Call(lambda: returned.append(work())), None
         try:
             while not call.has_ended():
                 if (error := self.error()) is not None:
-                    give_up_at = give_up_at or time.monotonic() + grace
-                    if time.monotonic() >= give_up_at or (reads_only and self._asked):
+                    ended_at = ended_at or time.monotonic()
+                    is_blocked = hasty and self._by_person and not self._noticed
+                    left = NOTICE_WITHIN if is_blocked else 0 if reads_only and self._asked else grace
+                    if time.monotonic() >= ended_at + left:
                         raise error
                 elif self._pause_limit and time.monotonic() - self._checked > self._pause_limit + grace:
                     self.cancel("it made no progress")
