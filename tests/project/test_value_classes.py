@@ -61,6 +61,12 @@ REASONS: dict[str, frozenset[str]] = {
     "a restore that waits for a yes knows the backup that was proven for it": frozenset(
         {"Proposal", "ProvenBackup"}
     ),
+    "what is said of the servers before a restore, after it, and by --find-out": frozenset(
+        {"Proposal", "CompletedRestore", "FindOutResult"}
+    ),
+    "what a run was asked, and what it did: the same names with other types": frozenset(
+        {"RunSettings", "Result"}
+    ),
     "another program's JSON, and our own in receipts": frozenset({"RaftMeta", "SnapshotMeta"}),
     "a secret's metadata as its engine stores it, and as the API returns it": frozenset(
         {"SecretMetadata", "ServerMetadata"}

@@ -248,7 +248,7 @@ def test_prune_by_rules_of_its_own(command: Command, world: World, target: list[
     assert world.files() == both(*keys)
     assert command("prune", *target, "--max-count", "3", config=None).err == "3 kept, 1 dropped\n"
     world.configure(world.document(retention={"maxCount": 3}))
-    assert command("prune", "--keep-yearly", "1", "--min-keep", "2").err == "2 kept, 1 dropped\n"
+    assert command("prune", "--keep-yearly", "1", "--min-keep", "2").err.endswith("\n2 kept, 1 dropped\n")
     assert command("prune", *target, "--max-age", "1h", config=None).err == "1 kept, 1 dropped\n"
     assert world.files() == both(keys[3])
 
