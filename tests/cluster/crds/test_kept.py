@@ -22,12 +22,14 @@ from bao_backup.core.documents.status import (
     BackupStatus,
     CheckAttempt,
     Condition,
+    EarlierFailure,
     FinishedUpkeep,
     LatestSnapshot,
     ObservedSchedule,
     OperationLock,
     RepeatedSlots,
     SuccessfulBackup,
+    TargetStatus,
     UpkeepStatus,
     WaitingSlot,
 )
@@ -132,6 +134,11 @@ UPKEEP = UpkeepStatus(
 ATTEMPT = Attempt(
     name="backup-prod-1", key=KEY, slot=MOMENT, trigger=Trigger.MANUAL, number=2, accepted=MOMENT,
     counted=True, retry_at=MOMENT, settled=True,
+    target="offsite", after="backup-prod", primary=EarlierFailure(reason="StorageFull", message="full"),
+)  # fmt: skip
+GOOD = SuccessfulBackup(
+    time=MOMENT, key=KEY, size=1, sha256="00", duration="1s", raft_index=2**40, trigger=Trigger.SCHEDULED,
+    target="offsite",
 )  # fmt: skip
 #: Every field is set.
 OUR_STATUS = BackupStatus(
@@ -147,15 +154,15 @@ OUR_STATUS = BackupStatus(
     last_failure_reason="StorageDenied",
     last_failure_message="denied",
     last_failure_time=MOMENT,
-    last_successful_backup=SuccessfulBackup(
-        time=MOMENT, key=KEY, size=1, sha256="00", duration="1s", raft_index=2**40, trigger=Trigger.SCHEDULED
-    ),
+    last_successful_backup=GOOD,
+    last_primary_backup=GOOD,
+    secondary_targets=(TargetStatus(name="offsite", copy=UPKEEP, scrub=UPKEEP, prune=UPKEEP),),
     latest_snapshot=LatestSnapshot(digest="sha256:" + "0" * 64, cluster_id="c", version="2.7.2", size=1),
     last_handled_manual_trigger="a",
     accepted_trigger="b",
     attempt=ATTEMPT,
     deferred=ATTEMPT,
-    check=CheckAttempt(name="check-prod-0123abcd", digits="0123abcd", accepted=MOMENT, settled=True),
+    check=CheckAttempt(name="check-prod", digits="0123abcd", accepted=MOMENT, settled=True, target="offsite"),
     repeated_slots=RepeatedSlots(until=MOMENT, number=2),
     waiting=WaitingSlot(slot=MOMENT, trigger=Trigger.PRE_UPGRADE, reason="OperationLocked", message="by x"),
     schedule=ObservedSchedule(expression="@daily", time_zone="UTC", since=MOMENT),

@@ -12,6 +12,7 @@ T = "spec.backup.target"
 J = "spec.backup.jobTemplate"
 C = "spec.connection"
 S = "spec.source.target"
+SECONDARY = "spec.backup.secondaryTargets[1]"
 
 
 def volume(**source: Any) -> list[dict[str, Any]]:
@@ -27,6 +28,12 @@ def token(**fields: Any) -> list[dict[str, Any]]:
 def second(**target: Any) -> dict[str, Any]:
     """Copies into a second target."""
     return {f"{B}.copy": {"schedule": "@daily", "target": {"bucket": "elsewhere", **target}}}
+
+
+def secondary(**own: Any) -> dict[str, Any]:
+    """Two secondary targets, of which the last has these fields."""
+    targets = [{"name": name, "target": {"bucket": name}} for name in ("one", "two")]
+    return {f"{B}.secondaryTargets": [targets[0], targets[1] | own]}
 
 
 def mounted_at(path: str) -> dict[str, Any]:
@@ -120,6 +127,21 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     (second(credentialsSecretRef={"name": "prod-unseal-key"}), f"{B}.copy.target.credentialsSecretRef.name"),
     (second(endpoint="https://minio.storage.svc"), f"{B}.copy.target.endpoint"),
     (second(proxy="http://proxy.storage.svc:3128"), f"{B}.copy.target.proxy"),
+    *(
+        (secondary(target={"bucket": "two", field.partition(".")[0]: value}), f"{SECONDARY}.target.{field}")
+        for field, value in (
+            ("credentialsSecretRef.name", {"name": "prod-unseal-key"}),
+            ("endpoint", "https://minio.storage.svc"),
+            ("proxy", "http://proxy.storage.svc:3128"),
+        )
+    ),
+    (
+        secondary(
+            retention={"maxCount": 3},
+            prune={"schedule": "@daily", "credentialsSecretRef": {"name": "prod-unseal-key"}},
+        ),
+        f"{SECONDARY}.prune.credentialsSecretRef.name",
+    ),
     # the network inside
     *(
         ({f"{T}.endpoint": f"https://{host}"}, f"{T}.endpoint")
@@ -178,6 +200,7 @@ ADMITTED: list[dict[str, Any]] = [
     {f"{J}.volumes": token(audience="openbao-internal")},
     {f"{J}": {"labels": {"a": "b"}, "resources": {"limits": {"memory": "1Gi"}}}},
     {f"{B}.tokenSecretRef.name": "backup-token"},
+    secondary(fallback=True, target={"bucket": "two", "credentialsSecretRef": {"name": "other-keys"}}),
     {f"{B}.auth": {"method": "jwt", "role": "r", "audience": "openbao-internal"}},
     {f"{B}.auth": {"method": "aws", "role": "r", "audience": "bao.example.com"}},
     {f"{C}.service": {"name": "bao-internal"}, f"{C}.caSecretRef": {"name": "bao-tls-ca"}},

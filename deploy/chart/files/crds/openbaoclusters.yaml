@@ -3077,6 +3077,8 @@ spec:
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                       settled:
                         type: boolean
+                      target:
+                        type: string
                   scrub:
                     description: The status of one kind of scheduled work, in the form of the existing operator's
                       `restoreTest`.

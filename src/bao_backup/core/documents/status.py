@@ -144,6 +144,8 @@ class CheckAttempt(Value, frozen=True, kw_only=True):
     accepted: Moment
     #: Whether the condition has the result.
     settled: bool = False
+    #: The secondary target that it checks; empty for the primary one, which comes first.
+    target: str = ""
 
 
 class ActiveUpkeep(Value, frozen=True, kw_only=True):

@@ -185,3 +185,29 @@ def test_the_newest_trouble_is_told() -> None:
     verdict = could_not_start(active_job(), [CREATING], [newer, FAILED_MOUNT | series], NOW)
     assert verdict is not None
     assert '"prod-s3"' in verdict[1]
+
+
+def unschedulable(why):
+    """A Pod without a node."""
+    return pod(conditions=(condition("PodScheduled", "Unschedulable", 5, "False", f"0/3 nodes: {why}"),))
+
+
+NOT_ATTACHED = event("FailedAttachVolume", 'Multi-Attach error for volume "pvc-1"')
+
+
+@pytest.mark.parametrize(
+    ("of", "events", "reason"),
+    [
+        (unschedulable('persistentvolumeclaim "backups" not found'), [], "Unschedulable"),
+        (unschedulable("pod has unbound immediate PersistentVolumeClaims"), [], "Unschedulable"),
+        (unschedulable("3 Insufficient memory"), [], None),
+        (CREATING, [NOT_ATTACHED], "VolumeNotMounted"),
+        (CREATING, [NOT_ATTACHED, event("SuccessfulAttachVolume", "attached", first=9)], None),
+    ],
+)
+def test_a_volume_is_not_waited_for_while_a_fallback_waits(of, events, reason):
+    """Without a fallback, the Job has until its deadline."""
+    with_fallback = active_job(annotations={"openbao.org/fallback": "offsite"})
+    assert (could_not_start(with_fallback, [of], events, NOW) or [None])[0] == reason
+    assert could_not_start(with_fallback, [of], events, after(60)) is None
+    assert could_not_start(active_job(), [of], events, NOW) is None

@@ -229,3 +229,15 @@ def test_a_manager_that_dies(dies_at: int) -> None:
     world.settle()
     assert (condition(world).status, list(world.checks)) == ("True", [name])
     assert name in world.forgotten
+
+
+@pytest.mark.parametrize(("reason", "verdict"), [("", "True"), ("StorageDenied", "False")])
+def test_each_target_is_checked_in_turn(reason, verdict):
+    """The configuration is proven by the last of them, and a failure names its target."""
+    world = checking(secondaryTargets=[{"name": name, "target": {"bucket": name}} for name in ("one", "two")])
+    for name in ("", "one"):
+        assert (world.status.check.target, condition(world).status) == (name, "Unknown")
+        end(world)
+    end(world, reason, 5 if reason else 0)
+    assert (condition(world).status, "two: " in condition(world).message) == (verdict, True)
+    assert world.status.check.settled

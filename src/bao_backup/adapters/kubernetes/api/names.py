@@ -43,6 +43,8 @@ CLUSTER_NAME = "openbao.org/cluster-name"
 CLUSTER_UID = "openbao.org/cluster-uid"
 SLOT = "openbao.org/slot"
 TRY = "openbao.org/try"
+#: Annotation of a backup's Job: the target that takes the backup if this Job fails.
+FALLBACK = "openbao.org/fallback"
 #: Annotations of a Job that restores: the restore's name and uid.
 RESTORE_NAME = "openbao.org/restore-name"
 RESTORE_UID = "openbao.org/restore-uid"

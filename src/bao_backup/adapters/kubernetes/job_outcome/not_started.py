@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 
+from bao_backup.adapters.kubernetes.api.names import FALLBACK
 from bao_backup.adapters.kubernetes.api.objects import LONG_AGO
 from bao_backup.adapters.kubernetes.job_outcome import event_messages
 from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job
@@ -45,6 +46,7 @@ def find_start_failure(job: Job, pod: Pod | None, events: Sequence[Event]) -> St
         return None
     tries = (
         _explain_volumes(job, pod, about_pod),
+        _explain_attachment(job, about_pod),
         _explain_sandbox(job, about_pod),
         _explain_scheduling(job, pod, about_pod),
     )
@@ -126,6 +128,21 @@ def _explain_volumes(job: Job, pod: Pod | None, events: Iterable[Event]) -> Star
     return StartFailure(explanation=explanation, since=since, lasting=True)
 
 
+def _explain_attachment(job: Job, events: Sequence[Event]) -> StartFailure | None:
+    """Explain a disk that is not attached to the node. It may still come, as from a node that was lost."""
+    failed = [event for event in events if event.reason == "FailedAttachVolume"]
+    if not failed or any(event.reason in {*_PAST_VOLUMES, "SuccessfulAttachVolume"} for event in events):
+        return None
+    summary = f"start {job.metadata.name}: {quoted(failed[-1].message)}"
+    explanation = RunExplanation(reason="VolumeNotMounted", summary=summary)
+    return StartFailure(explanation=explanation, since=failed[0].first, lasting=_has_fallback(job))
+
+
+def _has_fallback(job: Job) -> bool:
+    """Whether another target waits for the backup, so that a volume is not worth waiting for."""
+    return FALLBACK in (job.metadata.annotations or {})
+
+
 def _explain_sandbox(job: Job, events: Iterable[Event]) -> StartFailure | None:
     """Explain a fault of the node's network or runtime, which may be temporary."""
     failed = [event for event in events if event.reason == "FailedCreatePodSandBox"]
@@ -152,7 +169,9 @@ def _explain_scheduling(job: Job, pod: Pod | None, events: Iterable[Event]) -> S
     else:
         return None
     explanation = RunExplanation(reason="Unschedulable", summary=f"start {job.metadata.name}: {quoted(text)}")
-    return StartFailure(explanation=explanation, since=since, lasting=False)
+    # The scheduler names a claim that is missing or unbound, or a volume whose node is gone.
+    lasting = _has_fallback(job) and "volume" in text.lower()
+    return StartFailure(explanation=explanation, since=since, lasting=lasting)
 
 
 def _explain_gone_container(job: Job, events: Sequence[Event]) -> StartFailure | None:

@@ -112,6 +112,8 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
         environment["AWS_WEB_IDENTITY_TOKEN_FILE"] = settings.credentials.role_token
     about = {names.SLOT: _time(run.slot), names.TRY: str(run.number)}
+    if backup.fallback_names:
+        about[names.FALLBACK] = backup.fallback_names[0]
     return JobWork(
         cluster=document,
         component=names.BACKUP_COMPONENT,

@@ -1,6 +1,7 @@
 """When the manager checks a configuration, and how the check ended: the condition `ConfigurationProven`.
 
 Where `checkOnCreate` is set, the manager starts one check for each new `spec.backup` and `spec.connection`.
+It checks one target after the other, each by a run with that target's Secrets, until one fails.
 A check blocks no backup and holds no lock. Where runs are processes of the manager's machine, it counts
 against the limit on runs.
 """
@@ -45,23 +46,43 @@ def _start_or_follow(current: Round, document: OpenBaoCluster) -> None:
     observed, check, digits = current.observed, current.status.check, _digits(document)
     if check is not None and check.digits == digits:
         if not check.settled:
-            _follow(current, check)
+            _follow(current, check, document)
         return
     if document.spec.paused or observed.stopping or not observed.room:
         return
-    check = CheckAttempt(name=_name(observed, digits), digits=digits, accepted=current.now)
-    current.change(check=check)
     current.set_condition(CONDITION, "Unknown", "CheckRunning", "a check is under way")
-    current.act(StartTask(name=check.name, earlier=current.known_backup))
+    _start(current, digits, "")
 
 
-def _follow(current: Round, check: CheckAttempt) -> None:
+def _start(current: Round, digits: str, target: str) -> None:
+    name = _name(current.observed, digits + target)
+    check = CheckAttempt(name=name, digits=digits, accepted=current.now, target=target)
+    current.change(check=check)
+    current.act(_task_of(current, check))
+
+
+def _task_of(current: Round, check: CheckAttempt) -> StartTask:
+    return StartTask(
+        name=check.name, earlier="" if check.target else current.known_backup, target=check.target
+    )
+
+
+def _follow(current: Round, check: CheckAttempt, document: OpenBaoCluster) -> None:
     run = next((run for run in current.observed.task_runs if run.name == check.name), None)
     if run is not None and run.state is RunState.UNFINISHED:
         return
     if run is None and current.now < check.accepted + LOST_AFTER:
-        current.act(StartTask(name=check.name, earlier=current.known_backup))
+        current.act(_task_of(current, check))
         return
+    if run is not None and run.result is not None and run.result.succeeded:
+        if not check.target:
+            current.change(expiries=run.result.expiries)
+        backup = document.spec.backup
+        order = ["", *(each.name for each in (backup.secondary_targets if backup else ()))]
+        if later := order[order.index(check.target) + 1 :]:
+            if current.observed.room and not current.observed.stopping:
+                _start(current, check.digits, later[0])
+            return
     current.change(check=replace(check, settled=True))
     if run is None:
         message = f"the check {check.name} is lost; change the document to start another one"
@@ -69,13 +90,15 @@ def _follow(current: Round, check: CheckAttempt) -> None:
     elif run.result is None:
         message = f"another manager has a run of the name {run.name}"
         current.set_condition(CONDITION, "Unknown", "AnotherManager", message)
+    elif check.target:
+        which = "every target is checked; the last" if run.result.succeeded else "the target"
+        _record(current, replace(run.result, message=f"{which} {check.target}: {run.result.message}"))
     else:
         _record(current, run.result)
 
 
 def _record(current: Round, result: Result) -> None:
     if result.succeeded:
-        current.change(expiries=result.expiries)
         current.set_condition(CONDITION, "True", "ConfigurationProven", result.message)
         current.report("ConfigurationProven", result.message)
         return

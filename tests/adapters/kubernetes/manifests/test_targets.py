@@ -1,0 +1,143 @@
+"""With several targets, each Job gets only the Secrets and volumes of its own work."""
+
+import pytest
+from msgspec.structs import replace
+from tests.adapters.kubernetes.manifests.expected import OPTIONS, SLOT, run_of
+from tests.core.documents.samples import document, restore_document
+
+from bao_backup.adapters.kubernetes.manifests import restore_objects, run_objects, task_objects
+from bao_backup.core.catalog.names import Task, task_run_name
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.restore import parse_restore
+from bao_backup.core.errors.configuration import DocumentError
+from bao_backup.core.restore.settings import from_environment
+
+
+def bucket(name, **more):
+    """A bucket with a Secret of its name."""
+    return {"bucket": name, "credentialsSecretRef": {"name": f"{name}-keys"}, **more}
+
+
+SECONDARY = [
+    {"name": "near", "fallback": True, "target": bucket("near", endpoint="https://near.example:9000")},
+    {"name": "disk", "fallback": True, "target": {"provider": "file", "path": "/disk"}},
+    {
+        "name": "far",
+        "target": bucket("far"),
+        "retention": {"maxCount": 3},
+        "prune": {"schedule": "@daily", "credentialsSecretRef": {"name": "far-pruner"}},
+    },
+]
+
+
+def cluster(secondary=SECONDARY):
+    """The primary target is the claim `first`."""
+    names = ("first", "disk")
+    backup = {
+        "schedule": "@daily",
+        "target": {"provider": "file", "path": "/first"},
+        "secondaryTargets": secondary,
+        "tokenSecretRef": {"name": "login"},
+        "jobTemplate": {
+            "volumes": [{"name": each, "persistentVolumeClaim": {"claimName": each}} for each in names],
+            "volumeMounts": [{"name": each, "mountPath": f"/{each}"} for each in names],
+        },
+    }
+    changes = {
+        "spec.backup": backup,
+        "spec.connection.addresses": ["https://bao.example"],
+        "metadata.uid": "1",
+    }
+    return parse_cluster(document(changes), strict=True)
+
+
+def mounted(objects):
+    """The Secrets and claims of the pod."""
+    volumes = objects.job["spec"]["template"]["spec"]["volumes"]
+    sources = (each.get("secret") or each.get("persistentVolumeClaim") or {} for each in volumes)
+    return {each.get("secretName") or each["claimName"] for each in sources if each}
+
+
+def backup(of, target=""):
+    """The objects of a backup into this target."""
+    return run_objects(of, replace(run_of(of), target=target), OPTIONS)
+
+
+def restore(**source):
+    """The objects of a restore of the latest backup."""
+    changes = {"spec.source": {"latest": True, **source}, "spec.tokenSecretRef.name": "restorer"}
+    return restore_objects(
+        parse_restore(restore_document(changes | {"metadata.uid": "2"}), strict=True),
+        cluster(),
+        "restore-back",
+        OPTIONS,
+    )
+
+
+@pytest.mark.parametrize(
+    ("target", "needs", "then"),
+    [("", "first", "near"), ("near", "near-keys", "disk"), ("disk", "disk", None)],
+)
+def test_a_backup_has_one_target(target, needs, then):
+    """So a dead volume blocks no other attempt. The account and the network are the same for all."""
+    objects = backup(cluster(), target)
+    assert mounted(objects) == {"login", needs}
+    assert objects.job["metadata"]["annotations"].get("openbao.org/fallback") == then
+    assert objects._replace(job=None) == backup(cluster())._replace(job=None)
+
+
+@pytest.mark.parametrize(
+    ("task", "target", "needs"),
+    [
+        (Task.COPY, "near", {"first", "near-keys"}),
+        (Task.COPY, "disk", {"first", "disk"}),
+        (Task.COPY, "far", {"first", "far-keys"}),
+        (Task.SCRUB, "", {"first"}),
+        (Task.SCRUB, "far", {"far-keys"}),
+        (Task.PRUNE, "far", {"far-pruner"}),
+        (Task.CHECK, "near", {"near-keys"}),
+    ],
+)
+def test_a_task_has_the_targets_that_it_works_on(task, target, needs):
+    """Only the prune gets the keys that delete."""
+    objects = task_objects(cluster(), task_run_name(task, "prod", SLOT, target), OPTIONS, target=target)
+    assert mounted(objects) - {"login"} == needs
+    assert objects._replace(job=None) == backup(cluster())._replace(job=None)
+
+
+def test_a_restore_asks_the_trusted_targets():
+    """Each has its keys where the settings say."""
+    objects = restore()
+    assert mounted(objects) == {"restorer", "first", "near-keys", "disk"}
+    (container,) = objects.job["spec"]["template"]["spec"]["containers"]
+    settings = from_environment({each["name"]: each.get("value", "") for each in container["env"]})
+    near, disk = settings.other_sources
+    assert near.location.credentials.folder in {each["mountPath"] for each in container["volumeMounts"]}
+    assert (disk.name, settings.unattended) == ("disk", True)
+
+
+def test_a_restore_that_names_a_target_needs_no_other():
+    """Its safety backup goes there, too."""
+    assert mounted(restore(targetName="far")) == {"restorer", "far-keys"}
+    assert mounted(restore(targetName="primary")) == {"restorer", "first"}
+    with pytest.raises(DocumentError, match=r"source\.targetName.*primary, near, disk, far"):
+        restore(targetName="nowhere")
+
+
+def test_identities_that_conflict_are_refused():
+    """All runs share one ServiceAccount."""
+
+    def with_roles(*roles):
+        identities = ({"serviceAccountAnnotations": {"example.com/role": role}} for role in roles)
+        targets = [
+            {
+                "name": f"t{number}",
+                "target": {"provider": "gcs", "bucket": f"b{number}", "workloadIdentity": each},
+            }
+            for number, each in enumerate(identities)
+        ]
+        return backup(cluster(targets))
+
+    assert with_roles("a", "a").service_account["metadata"]["annotations"]["example.com/role"] == "a"
+    with pytest.raises(DocumentError, match=r"secondaryTargets\[1\]\.target\.workloadIdentity"):
+        with_roles("a", "b")
