@@ -63,8 +63,11 @@ def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) ->
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
     site.add()
     ask_for_restore(site, "back")
+    site.plane.create(f"/api/v1/namespaces/{site.namespace}/configmaps", {"metadata": {"name": "told"}})
+    site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
     with Hook() as hook:
-        operator = site.operator("telling", options=[f"--notify={hook.address}"])
+        options = [f"--notify={hook.address}", "--notify-config-map=told"]
+        operator = site.operator("telling", lease=True, options=options)
         operator.start()
         status = until_phase(site, "back", "Completed")
         until_recorded(site, "back")

@@ -29,6 +29,7 @@ from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
 from bao_backup.core.errors.restore import RestoreUnknownError
+from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED
 from bao_backup.core.resolve.restore_job import restore_problems
 from bao_backup.core.restore.standbys import IF_ANY
 from bao_backup.core.text import age_in_words, size_in_words
@@ -245,6 +246,9 @@ def _report_end(
         print_message(f"bao-backup: {reason}: {status.message}")
     elif output != "json":
         write_out(status.message)
+        restart = status.condition(RESTART_REQUIRED)
+        if restart and restart.message.rpartition("; ")[2] not in status.message:  # a Job's result is short
+            write_out(restart.message)
     if status.safety_backup_key:
         print_message(f"the way back: {_way_back(manager, found, status.safety_backup_key)}")
     if well:
