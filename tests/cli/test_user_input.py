@@ -27,7 +27,6 @@ OWN = {
     "adapters/kubernetes/api/connection.py": "the pod's namespace and token",
     "adapters/kubernetes/crds/schedules.py": "the package tzdata",
     "adapters/local/": "the state directory",
-    "adapters/notify/ledger_file.py": "the state directory",
     "adapters/snapshot_file.py": "a snapshot, as a stream",
     "adapters/storage/s3/endpoints.py": "the package botocore",
     "cli/commands/convert.py": "what it wrote",
