@@ -1,4 +1,4 @@
-"""`python -m bench`: measure, print tables, and write the page where asked to."""
+"""`python -m bench`: measure, print tables, and update the page where asked to."""
 
 from __future__ import annotations
 
@@ -21,16 +21,21 @@ from msgspec.structs import replace
 from tests.harness import build
 from tests.harness.openbao.server_program import OPENBAO
 
-from bench.cases import CASES
-from bench.document import document, section_text
+from bench.cases import CASES, HEADLINE
+from bench.document import document, section_text, verdict
 from bench.plan import FULL, GIB, QUICK, Load, Plan
-from bench.report import Run
+from bench.report import Conditions, Section
 from bench.stage import staged
 from bench.usage.figures import processors_busy
 
+TREE = Path(__file__).parents[1]
+#: The stored figures, and the page that is written from them.
+FIGURES, PAGE = Path("bench/figures.json"), Path("docs/explanation/benchmarks.md")
+#: A headline needs so many rounds.
+ENOUGH = 5
 #: The options that change the plan, with their help.
 SIZES = {
-    "runs": f"rounds of each comparison ({FULL.runs}; of long ones 1 to {FULL.in_time}, unless given)",
+    "runs": f"rounds of each comparison ({FULL.runs}; {FULL.long_runs} of long ones)",
     "times": "so many times the data in the cases backup, restore, verify and opening (1)",
     "clusters": f"of the cases operator and page ({FULL.clusters:,})",
     "due": "how many of the operator's clusters are due at once (1 of 10)",
@@ -42,47 +47,53 @@ SIZES = {
 def main(arguments: list[str] | None = None) -> int:
     """Run the chosen cases; the exit status is 1 when one of them has no figures."""
     options = _options(arguments)
-    if options.stored:
-        run = options.stored
-        _save(run, options)
-    else:
-        run = _measure(options)
-    lacking = [name for name in run.cases if name not in run.sections]
+    measured = _measure(options)
+    print(verdict(measured))
+    lacking = [name for name in _cases(options) if name not in measured]
     if lacking:
         print(f"bench: no figures of {', '.join(lacking)}", file=sys.stderr)
     return 1 if lacking else 0
 
 
+def stored(tree: Path = TREE) -> dict[str, Section]:
+    """The figures of the page, by case."""
+    return msgspec.json.decode((tree / FIGURES).read_bytes(), type=dict[str, Section])
+
+
+def update(measured: dict[str, Section], tree: Path = TREE) -> None:
+    """Replace the stored figures of these cases, keep the others, and write the page."""
+    merged = stored(tree) | measured
+    sections = {name: merged[name] for name in CASES if name in merged}
+    (tree / FIGURES).write_bytes(_json(sections))
+    (tree / PAGE).write_text(document(sections), encoding="utf-8")
+
+
 def _options(arguments: list[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("cases", nargs="*", metavar="CASE", help=f"of {', '.join(CASES)} (all)")
+    names = f"of {', '.join(CASES)} (all); headline means {', '.join(HEADLINE)}"
+    parser.add_argument("cases", nargs="*", metavar="CASE", help=names)
     parser.add_argument("--quick", action="store_true", help="small sizes: shows that it runs, not how fast")
     for name, words in SIZES.items():
         parser.add_argument(f"--{name}", type=_positive, metavar="N", help=words)
-    parser.add_argument("--write", type=Path, metavar="FILE", help="write the page, after each case")
+    parser.add_argument("--update", action="store_true", help=f"put each case's figures into {PAGE}")
+    parser.add_argument("--tree", type=Path, default=TREE, help="the work tree that --update writes to")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures, after each case")
-    parser.add_argument(
-        "--from", dest="stored", type=_stored, metavar="FILE", help="measure nothing: take what --json wrote"
-    )
     options = parser.parse_args(arguments)
-    if unknown := [name for name in options.cases if name not in CASES]:
+    if unknown := [name for name in _cases(options) if name not in CASES]:
         parser.error(f"unknown: {', '.join(unknown)}; there are {', '.join(CASES)}")
-    if options.stored and (_given(options) or not options.write):
-        parser.error("--from needs --write, and takes no cases or sizes")
+    if options.update and options.tree == TREE and _plan(options).runs < ENOUGH:
+        parser.error(f"the page needs at least {ENOUGH} rounds")
     return options
+
+
+def _cases(options: argparse.Namespace) -> list[str]:
+    return [name for word in options.cases or CASES for name in (HEADLINE if word == "headline" else [word])]
 
 
 def _positive(text: str) -> int:
     if not text.isdecimal() or not int(text):
         raise argparse.ArgumentTypeError(f"expected a number of 1 or more, not {text}")
     return int(text)
-
-
-def _stored(file: str) -> Run:
-    try:
-        return msgspec.json.decode(Path(file).read_bytes(), type=Run)
-    except (OSError, msgspec.DecodeError) as error:
-        raise argparse.ArgumentTypeError(f"expected a file that --json wrote: {error}") from error
 
 
 def _given(options: argparse.Namespace) -> list[str]:
@@ -104,7 +115,7 @@ def _plan(options: argparse.Namespace) -> Plan:
     return replace(
         plan,
         runs=options.runs or plan.runs,
-        in_time=0 if options.runs else plan.in_time,
+        long_runs=options.runs or plan.long_runs,
         backups=larger(plan.backups),
         restores=larger(plan.restores),
         verify=plan.verify * times,
@@ -115,34 +126,35 @@ def _plan(options: argparse.Namespace) -> Plan:
     )
 
 
-def _measure(options: argparse.Namespace) -> Run:
+def _measure(options: argparse.Namespace) -> dict[str, Section]:
     plan, command = _plan(options), " ".join(["python -m bench", *_given(options)])
     today = date.today().isoformat()  # noqa: DTZ011 - the reader's own day
-    run = Run(today, command, _machine(), _versions(), options.cases or list(CASES))
-    _save(run, options)
-    for name in run.cases:
+    conditions = Conditions(today, command, _machine(), version("bao-backup"), _versions())
+    measured: dict[str, Section] = {}
+    for name in _cases(options):
         begun, busy = time.monotonic(), processors_busy(0.1 if options.quick else 1)
         try:
             with (
                 tempfile.TemporaryDirectory(prefix="bench-") as folder,
                 staged(Path(folder) / "case", _say) as stage,
             ):
-                run.sections[name] = dataclasses.replace(CASES[name](stage, plan), busy=busy)
-                print(f"{section_text(run.sections[name])}\n", flush=True)
-        except Exception as error:  # noqa: BLE001 - it is reported, and the other cases still count
+                section = dataclasses.replace(CASES[name](stage, plan), busy=busy, conditions=conditions)
+        except Exception:  # noqa: BLE001 - it is reported, and the other cases still count
             traceback.print_exc()
-            run.sections.pop(name, None)
-            run.failed[name] = f"{type(error).__name__}: {error}"
-        _save(run, options)
-        _say(f"{name} {'FAILED after' if name in run.failed else 'took'} {time.monotonic() - begun:.0f} s")
-    return run
+            _say(f"{name} FAILED after {time.monotonic() - begun:.0f} s")
+            continue
+        measured[name] = section
+        print(f"{section_text(section)}\n", flush=True)
+        if options.json:
+            options.json.write_bytes(_json(measured))
+        if options.update:
+            update(measured, options.tree)
+        _say(f"{name} took {time.monotonic() - begun:.0f} s")
+    return measured
 
 
-def _save(run: Run, options: argparse.Namespace) -> None:
-    if options.json:
-        options.json.write_bytes(msgspec.json.format(msgspec.json.encode(run)))
-    if options.write:
-        options.write.write_text(document(run), encoding="utf-8")
+def _json(sections: dict[str, Section]) -> bytes:
+    return msgspec.json.format(msgspec.json.encode(sections), indent=1) + b"\n"
 
 
 def _machine() -> str:
@@ -161,7 +173,6 @@ def _versions() -> str:
         "Kubernetes": "kubernetes-server",
     }
     versions = {
-        "bao-backup": version("bao-backup"),
         "Python": platform.python_version(),
         "OpenBao": OPENBAO.split()[1],
         **{name: build.PROGRAMS.version_of(package) for name, package in packaged.items()},

@@ -1,10 +1,10 @@
-"""The cases by their names, in the order in which they run."""
+"""The cases by their names, in the order of the page."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from bench.backup.speed import backup
+from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue, requests
 from bench.many_secrets import many_secrets
 from bench.opening import opening
@@ -19,15 +19,18 @@ from bench.restoring import restore
 from bench.stage import Stage
 from bench.verifying import verify
 
+#: The cases whose summaries open the page.
+HEADLINE = ("backup", "memory", "identities", "start")
 CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "backup": backup,
+    "memory": memory,
+    "identities": identities,
+    "start": start,
+    "servers": other_servers,
     "restore": restore,
     "catalogue": catalogue,
     "requests": requests,
-    "memory": memory,
     "operator": lambda stage, plan: operator(stage.folder, plan.operator, stage.say),
-    "identities": identities,
-    "start": start,
     "verify": verify,
     "opening": opening,
     "page": lambda stage, plan: status_page(stage.folder, plan.clusters),

@@ -11,6 +11,7 @@ import tarfile
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from hashlib import sha256
 from itertools import pairwise
 from pathlib import Path
@@ -33,7 +34,7 @@ from bench.archives import Shape
 from bench.comparison import at_least, counted, most_memory, timed
 from bench.contenders import CLUSTER, Contender, ours, ours_on
 from bench.places import Bucket
-from bench.plan import MIB, Plan
+from bench.plan import MIB, Plan, in_turn
 from bench.replay.replay_server import HEALTH
 from bench.report import Section
 from bench.stage import Stage
@@ -59,15 +60,12 @@ RECEIPT = Receipt(
 AT_ONCE = 2000
 #: Objects on a page of a listing.
 PAGE = 1000
-#: Seconds for all rounds of the prune.
-PRUNING = 140
 #: If so many runs delete nothing, retention is broken.
 LONGEST_CYCLE = 150
 
 CATALOGUE = """\
 S3 holds {count:,} small backups. The peers are `rclone lsf` and `rclone delete`. `prune` also reads the
-receipts that justify each deletion. Its least time spreads the store's CPU time over all processors.
-Rounds of the prune: {runs}."""
+receipts that justify each deletion. Rounds of the prune: {runs}."""
 REQUESTS = """\
 A proxy counts the requests to S3 of runs that keep {kept:,} backups, up to the next run that deletes.
 Runs: {runs}. A look at a single page is a request, but no full listing."""
@@ -80,9 +78,9 @@ def catalogue(stage: Stage, plan: Plan) -> Section:
     bucket.fill("ours", range(plan.listed // 2))
     bucket.save_older_half()
     bucket.fill("ours", range(plan.listed // 2, plan.listed))
-    listed = [bucket.list_all() for _ in range(plan.runs)]
+    listed = [bucket.list_all(number) for number in range(plan.runs)]
     stage.say("pruning")
-    pruned = plan.rounds(bucket.prune_half, PRUNING)
+    pruned = [bucket.prune_half(number) for number in range(plan.long_runs)]
     rows = [
         timed("list", listed),
         at_least(
@@ -91,7 +89,10 @@ def catalogue(stage: Stage, plan: Plan) -> Section:
         ),
         most_memory("peak memory", (pair.ours for pair in (*listed, *pruned))),
     ]
-    return Section("Listing and pruning", CATALOGUE.format(count=plan.listed, runs=len(pruned)), rows)
+    least = "The least time spreads the store's CPU time over all processors."
+    return Section(
+        "Listing and pruning", CATALOGUE.format(count=plan.listed, runs=len(pruned)), rows, [least]
+    )
 
 
 def requests(stage: Stage, plan: Plan) -> Section:
@@ -141,9 +142,12 @@ class Catalogue:
     def _target(self) -> Bucket:
         return self.stage.target
 
-    def list_all(self) -> Pair:
-        """Ours, then the peer's: both list the same objects."""
-        return Pair(self.stage.run(self._ours("list")), self.stage.run(self._peer("lsf", "ours")))
+    def list_all(self, number: int) -> Pair:
+        """Both list the same objects."""
+        return self._round(number, self._ours("list"), self._peer("lsf", "ours"))
+
+    def _round(self, number: int, *contenders: Contender) -> Pair:
+        return Pair(*in_turn(number, *(partial(self.stage.run, each) for each in contenders)))
 
     def save_older_half(self) -> None:
         """Keep MinIO's files of what is there now. Linking them back is much quicker than uploading."""
@@ -153,21 +157,18 @@ class Catalogue:
     def _on_disk(self) -> Path:
         return self._target.minio.folder / "data" / self._target.bucket
 
-    def prune_half(self) -> Pair:
+    def prune_half(self, number: int) -> Pair:
         """Ours drops half of the backups, with their receipts; the peer deletes as many objects."""
         for prefix in ("ours", "peer"):
             shutil.copytree(
                 self.stage.folder / "older", self._on_disk / prefix, copy_function=_link, dirs_exist_ok=True
             )
-        os.sync()
         there = self.count("ours"), self.count("peer")
         if there != (2 * self.backups, 2 * (self.backups // 2)):
             raise ContenderError(f"{there} objects are there before a prune")
         kept = self.backups - self.backups // 2
-        pair = Pair(
-            self.stage.run(self._ours("prune", "--max-count", str(kept))),
-            self.stage.run(self._peer("delete", "peer")),
-        )
+        prune = self._ours("prune", "--max-count", str(kept))
+        pair = self._round(number, prune, self._peer("delete", "peer"))
         left = self.count("ours"), self.count("peer")
         if left != (2 * kept, 0):
             raise ContenderError(f"{left} objects are left, not {2 * kept} and 0")

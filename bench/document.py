@@ -1,81 +1,90 @@
-"""Writes the figures of a run as the page of the benchmarks."""
+"""Writes figures in two forms: the page for users, and the output with targets for maintainers."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 
-from bench.report import Row, Run, Section
+from bench.report import Conditions, Row, Section
 
-HEADINGS = ("what", "ours", "peer", "ratio", "target", "least")
+HEADINGS = ("what", "bao-backup", "peer", "ratio")
 METHOD = """\
-"Ours" is bao-backup. The peer does the same work, or a part of it. Both run in turn, and share the
-processors with the servers. Times are medians of the rounds, and a ratio is the median of ours / peer.
-A target is an upper limit. "Least" is the lowest ratio that the machine and the servers allowed in the same
-rounds. `--help` lists options for more rounds and larger sizes."""
+`python -m bench --update` writes this page. With `headline`, it measures only backups, memory and the start.
+
+The peer is a common tool that does the same work, or part of it. Both share the processors with the servers.
+Their order alternates, and each output is deleted and the disk synced before the next start. A time is the
+median of the rounds, with their range in parentheses, and a ratio divides the row's two medians.
+Overlapping ranges show no clear difference. A time without a range comes from one run."""
+FIXED_ORDER = """\
+Sections marked "fixed order" were not measured that way: the order never changed, nothing was synced, and no
+range was kept. They are rough, so they have no ratios."""
 
 
-def document(run: Run) -> str:
-    """The whole page."""
-    busy = max((section.busy for section in run.sections.values()), default=0.0)
+def document(sections: Mapping[str, Section]) -> str:
+    """The page."""
+    found = sections.values()
     blocks = [
         "# Benchmarks",
-        "\n".join(f"- {each.summary}" for each in run.sections.values() if each.summary),
-        *_verdict(run),
+        "\n".join(f"- {each.summary}" for each in found if each.summary),
         "## Method",
-        f"`{run.command}` measured all of this on {run.day}, and wrote this page.",
-        (
-            f"- Machine: {run.machine}. Before a case, other programs kept at most {busy:.1f} cores busy.\n"
-            f"- Versions: {run.versions}."
-        ),
         METHOD,
-        *map(section_text, run.sections.values()),
+        FIXED_ORDER if any(each.conditions.fixed_order for each in found) else "",
+        "\n".join(_conditions(list(found))),
+        *map(_for_users, found),
     ]
     return "\n\n".join(filter(None, blocks)) + "\n"
 
 
 def section_text(section: Section) -> str:
-    """A section in Markdown."""
-    blocks = [
-        f"## {section.title}",
-        section.meaning,
-        _table(section.grid) if section.grid else "",
-        _table([HEADINGS, *map(_cells, section.rows)]),
-        " ".join(section.notes),
-    ]
-    return "\n\n".join(filter(None, blocks))
+    """All rows of a section, with their targets."""
+    lines = [(*_cells(row), _target(row), f"{row.least:.2f}" if row.least else "") for row in section.rows]
+    table = _table([(*HEADINGS, "target", "least"), *lines])
+    return "\n\n".join([f"## {section.title}", section.meaning, table, *section.notes])
 
 
-def _verdict(run: Run) -> Iterator[str]:
-    """The cases without figures, and each missed target."""
-    unfinished = [name for name in run.cases if name not in run.sections and name not in run.failed]
-    for what, names in (("Failed", list(run.failed)), ("Not finished", unfinished)):
-        if names:
-            yield f"**{what}, so without figures: {', '.join(f'`{name}`' for name in names)}.**"
-    bound = [(each, row) for each in run.sections.values() for row in each.rows if row.target is not None]
+def verdict(sections: Mapping[str, Section]) -> str:
+    """How many targets are met, and which are missed."""
+    bound = [(each, row) for each in sections.values() for row in each.rows if row.target is not None]
     missed = [
-        f"- [{section.title}](#{_anchor(section.title)}), {row.what}: "
-        f"{row.ours if row.unit else f'ratio {row.value:.2f}'}, target {_target(row)}"
-        f"{'' if row.least is None else f', least {row.least:.2f}'}."
+        f"- {section.title}, {row.what}: {row.ours if row.unit else f'ratio {row.value:.2f}'}, "
+        f"target {_target(row)}"
         for section, row in bound
         if row.missed
     ]
-    yield f"{len(bound) - len(missed)} of {len(bound)} targets are met.{' Missed:' if missed else ''}"
-    yield "\n".join(missed)
+    return "\n".join([f"{len(bound) - len(missed)} of {len(bound)} targets are met.", *missed])
 
 
-def _anchor(title: str) -> str:
-    return re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-")
+def _for_users(section: Section) -> str:
+    taken = section.conditions
+    lines = [HEADINGS, *(_cells(row) for row in section.rows if row.for_users)]
+    if taken.fixed_order:
+        lines = [line[:-1] for line in lines]
+    mark = f" *Version {taken.version}, fixed order.*" if taken.fixed_order else ""
+    return f"## {section.title}\n\n{section.meaning}{mark}\n\n{_table(lines)}"
+
+
+def _conditions(sections: Sequence[Section]) -> Iterator[str]:
+    """When and where each section was measured."""
+    machines: dict[tuple[str, str], dict[Conditions, list[Section]]] = defaultdict(lambda: defaultdict(list))
+    for each in sections:
+        machines[each.conditions.machine, each.conditions.programs][each.conditions].append(each)
+    for (machine, programs), runs in machines.items():
+        yield f"- Machine: {machine}. {programs}."
+        for taken, own in runs.items():
+            which = "fixed order" if taken.fixed_order else "; ".join(each.title for each in own)
+            yield (
+                f"- `{taken.command}` on {taken.day}, version {taken.version} ({which}). "
+                f"Other programs used at most {max(each.busy for each in own):.1f} cores before a case."
+            )
 
 
 def _target(row: Row) -> str:
-    return "" if row.target is None else f"{row.target:g}{row.unit.rstrip()}"
+    target = "" if row.target is None else f"{row.target:g}{row.unit.rstrip()}"
+    return f"{target}, missed" if row.missed else target
 
 
 def _cells(row: Row) -> tuple[str, ...]:
-    target = f"**{_target(row)}, missed**" if row.missed else _target(row)
-    least = "" if row.least is None else f"{row.least:.2f}"
-    return row.what, row.ours, row.peer, "" if row.unit else f"{row.value:.2f}", target, least
+    return row.what, row.ours, row.peer, "" if row.unit else f"{row.value:.2f}"
 
 
 def _table(lines: Sequence[Sequence[str]]) -> str:

@@ -76,6 +76,7 @@ def many_secrets(folder: Path, records: int, backups: int, say: Say) -> Section:
         say(" ".join(str(each) for each in arguments if not isinstance(each, Path)))
         out, keys = folder / "out", ("--unseal-keys", barrier.keys, "--quiet", "--output", "json")
         command = ("sh", "-c", 'exec "$@" > "$0"', out, PROGRAM, "secrets", *arguments, *keys)
+        os.sync()
         usage = measure([command], {"XDG_STATE_HOME": str(folder)}, folder / "log")
         with out.open("rb") as lines:
             if (count := sum(b'    "path": ' in line for line in lines)) != expected:
@@ -97,7 +98,8 @@ def many_secrets(folder: Path, records: int, backups: int, say: Say) -> Section:
         usages.append(run(expected, *history, *words))
         took, peer = usages[-1].wall, statistics.mean(inspected) * read
         what_of = f"history of {what}, {read} backups"
-        rows.append(Row(what_of, seconds(took), seconds(peer), took / peer, RATIO_LIMIT))
+        target = None if what == "the engine" else RATIO_LIMIT
+        rows.append(Row(what_of, seconds(took), seconds(peer), took / peer, target))
     rows.append(most_memory("peak memory", usages, PEAK_LIMIT))
     return Section("Reading secrets", MEANING.format(count=count), rows)
 

@@ -7,6 +7,7 @@ import os
 import time
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -16,12 +17,12 @@ from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
 from bao_backup.core.snapshot.writer import Record, build_archive, varint
 from bench.archives import MOUNT
-from bench.comparison import most_memory
+from bench.comparison import most_memory, timed
 from bench.contenders import PROGRAM, Contender
 from bench.plan import KIB, Plan
-from bench.report import Row, Section, seconds, size_in_words
+from bench.report import Section, size_in_words
 from bench.stage import Stage
-from bench.usage.figures import Pair, median, processor
+from bench.usage.figures import Pair, processor
 
 MEANING = """\
 `prove` decrypts every entry of 1 KiB in {size}. The peer, `inspect`, reads the file without keys."""
@@ -98,11 +99,12 @@ def opening(stage: Stage, plan: Plan) -> Section:
     archive = EncryptedArchive(stage.folder / "encrypted.snap", plan.verify)
     order = (PROGRAM, "prove", archive.file, "--unseal-keys", archive.keys, "--quiet")
     mine, peer = Contender((order,), {}), Contender(((PROGRAM, "inspect", archive.file, "--quiet"),), {})
-    pairs = [Pair(stage.run(mine), stage.run(peer)) for _ in range(plan.runs)]
-    own = median([pair.ours for pair in pairs], processor) - archive.library_seconds()
-    least = median([pair.peer for pair in pairs], processor)
+    pairs = plan.pairs(lambda: stage.run(mine), lambda: stage.run(peer))
+    library = archive.library_seconds()
+    own = [Pair(replace(each.ours, processor=each.ours.processor - library), each.peer) for each in pairs]
     rows = [
-        Row("CPU time, less that of AES-GCM", seconds(own), seconds(least), own / least, 1.3),
+        timed(size_in_words(plan.verify), pairs),
+        replace(timed("CPU time without AES-GCM", own, 1.3, processor), for_users=False),
         most_memory("peak memory", (pair.ours for pair in pairs), PEAK_LIMIT),
     ]
     return Section("Opening with keys", MEANING.format(size=size_in_words(plan.verify)), rows)

@@ -46,8 +46,8 @@ def status_page(folder: Path, count: int) -> Section:
             ("filtered by name", "?q=vault-77", ">default/vault-77</a>"),
             ("one cluster", "cluster?namespace=default&name=vault-77", "28 done"),
         ):
-            took = statistics.median(_time(url + query, expected) for _ in range(REQUESTS))
-            rows.append(Row(what, seconds(took), "", took * 1000, TARGET, " ms"))
+            took = [_time(url + query, expected) for _ in range(REQUESTS)]
+            rows.append(Row(what, seconds(*took), "", statistics.median(took) * 1000, TARGET, " ms"))
     finally:
         manager.terminate()
         manager.wait()

@@ -1,13 +1,15 @@
-"""How much is measured."""
+"""How much is measured, and in which order."""
 
 from __future__ import annotations
 
-import time
+import os
 from collections.abc import Callable
 from typing import TypeVar
 
 import msgspec
 from tests.harness.openbao.server_program import OPENBAO, VAULT
+
+from bench.usage.figures import Pair, Usage
 
 KIB = 1 << 10
 MIB = 1 << 20
@@ -16,14 +18,24 @@ GIB = 1 << 30
 Result = TypeVar("Result")
 
 
+def in_turn(number: int, *contenders: Callable[[], Result]) -> list[Result]:
+    """Run one round, backwards if its number is odd. The results have the order of the arguments.
+
+    Each contender deletes its own output. Without the sync, the next one would wait for that to be written.
+    """
+    step, results = -1 if number % 2 else 1, []
+    for contender in contenders[::step]:
+        os.sync()
+        results.append(contender())
+    return results[::step]
+
+
 class Load(msgspec.Struct, frozen=True):
     """A real server, the bytes of its data, and the bytes of each entry."""
 
     server: str
     size: int
     entry: int = 64 * KIB
-    #: How long the rounds of one comparison may take. The first round always runs.
-    seconds: float = 0
 
 
 class Scale(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,8 +60,9 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """Sizes in bytes, and how often."""
 
     runs: int
-    #: Long comparisons have up to so many rounds, as far as their time allows. 0: always `runs`.
-    in_time: int = 0
+    #: The rounds of comparisons that take minutes.
+    long_runs: int
+    #: The first is the headline.
     backups: tuple[Load, ...]
     restores: tuple[Load, ...]
     #: How many backups are listed and pruned, and how many a run's retention keeps.
@@ -69,30 +82,25 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     #: The secrets that are restored.
     recovered: int
 
-    def rounds(self, one: Callable[[], Result], seconds: float) -> list[Result]:
-        """The results of `runs` rounds, or of as many as fit into so many seconds; at least one."""
-        begun, results = time.monotonic(), [one()]
-        while len(results) < (self.in_time or self.runs):
-            if self.in_time and (time.monotonic() - begun) * (1 + 1 / len(results)) > seconds:
-                break
-            results.append(one())
-        return results
+    def pairs(self, ours: Callable[[], Usage], peer: Callable[[], Usage]) -> list[Pair]:
+        """`runs` rounds of the two, in turn."""
+        return [Pair(*in_turn(number, ours, peer)) for number in range(self.runs)]
 
 
-#: About half an hour on two cores. Vault gets less data: it compresses, which is slow.
+#: Vault gets less data: it compresses, which is slow.
 FULL = Plan(
-    runs=3,
-    in_time=5,
+    runs=5,
+    long_runs=3,
     backups=(
-        Load(OPENBAO, 512 * MIB, seconds=260),
+        Load(OPENBAO, 512 * MIB),
         Load(OPENBAO, 128 * MIB, KIB),
         Load(VAULT, 64 * MIB),
-        Load(VAULT, 128 * MIB, KIB, seconds=175),
+        Load(VAULT, 128 * MIB, KIB),
     ),
     restores=(Load(OPENBAO, GIB), Load(VAULT, 512 * MIB)),
     listed=10_000,
     kept=720,
-    memory=(256 * MIB, 8 * GIB),
+    memory=(256 * MIB, 4 * GIB),
     starts=15,
     verify=512 * MIB,
     operator=Scale(clusters=10_000, due=1_000, rest=30, run=30, restarts=3),
@@ -104,6 +112,7 @@ FULL = Plan(
 #: For the test that the program runs: seconds, and figures that say little.
 QUICK = Plan(
     runs=1,
+    long_runs=1,
     backups=(Load(OPENBAO, 12 * MIB), Load(VAULT, 2 * MIB, KIB)),
     restores=(Load(OPENBAO, 4 * MIB),),
     listed=120,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable
 from pathlib import Path
 
@@ -38,12 +39,14 @@ def recovering(folder: Path, secrets: int, say: Callable[[str], None]) -> Sectio
         wait_until(
             "the engines", lambda: all(_serves(cluster, each) for each in ("timed", "loop")), seconds=30
         )
+        os.sync()
         say(f"restoring {secrets:,} secrets")
         options = ("--recursive", "--into", "timed", "--unseal-keys", barrier.keys, "--yes", "--quiet")
         command = (PROGRAM, "secrets", "restore", file, "secret/", *options)
         ours = measure([("sh", "-c", 'exec "$@" > "$0"', folder / "out", *command)], shell, folder / "log")
         _check(cluster, "timed", secrets, folder / "out")
         say(f"writing {sample:,} secrets with bao kv put")
+        os.sync()
         loop = measure([("sh", "-c", _LOOP, cluster.binary, str(sample))], shell, folder / "log")
     peer = loop.wall * secrets / sample
     rows = [

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+import statistics
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 
 from bench.plan import GIB, KIB, MIB
 
@@ -20,11 +21,27 @@ class Row:
     unit: str = ""
     #: The lowest ratio that this machine and the servers allow; the section says how it is found.
     least: float | None = None
+    #: False keeps it off the page.
+    for_users: bool = True
 
     @property
     def missed(self) -> bool:
         """Whether it has a target, and is above it."""
         return self.target is not None and self.value > self.target
+
+
+@dataclass(frozen=True)
+class Conditions:
+    """When, where and how a case was measured."""
+
+    day: str = ""
+    command: str = ""
+    machine: str = ""
+    version: str = ""
+    #: The versions of servers and peers.
+    programs: str = ""
+    #: Stored figures whose rounds neither alternated nor synced. No case measures that way.
+    fixed_order: bool = False
 
 
 @dataclass(frozen=True)
@@ -34,33 +51,28 @@ class Section:
     title: str
     meaning: str
     rows: Sequence[Row]
+    #: For the output, not for the page.
     notes: Sequence[str] = ()
-    #: A table of its own before the rows, with the headings first.
-    grid: Sequence[Sequence[str]] = ()
-    #: Its sentence in the page's summary.
+    #: Its sentence at the top of the page. It needs at least five rounds.
     summary: str = ""
     #: How many processors other programs kept busy just before it was measured.
     busy: float = 0.0
+    conditions: Conditions = Conditions()
 
 
-@dataclass
-class Run:
-    """All that the page is written from."""
-
-    day: str
-    command: str
-    machine: str
-    versions: str
-    #: The cases that were asked for. One that is in neither of the next two was interrupted, or never began.
-    cases: Sequence[str]
-    sections: dict[str, Section] = field(default_factory=dict)
-    #: Case -> its error.
-    failed: dict[str, str] = field(default_factory=dict)
+def seconds(*values: float) -> str:
+    """The median, and the range of several: "3.21 s (3.10 to 3.48)". Milliseconds where it is short."""
+    middle = statistics.median(values)
+    if middle < 1:
+        return spread((each * 1000 for each in values), "ms", 0)
+    return spread(values, "s", 2 if middle < 10 else 1)
 
 
-def seconds(value: float) -> str:
-    """Such as "3.2 s", or milliseconds where it is short."""
-    return f"{value:,.1f} s" if value >= 2 else f"{value * 1000:.0f} ms"
+def spread(values: Iterable[float], unit: str, digits: int) -> str:
+    """The median with its unit, and the range if there are several values."""
+    ordered = sorted(values)
+    low, middle, high = (f"{x:,.{digits}f}" for x in (ordered[0], statistics.median(ordered), ordered[-1]))
+    return f"{middle} {unit} ({low} to {high})" if len(ordered) > 1 else f"{middle} {unit}"
 
 
 def mebibytes(value: float) -> str:

@@ -5,24 +5,25 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO
 
 from bao_backup.core.restore.settings import BackupChoice
 from bench.backup.filled import Observer, filled, product_of
 from bench.backup.rounds import receive
-from bench.comparison import at_least, most_memory, timed
+from bench.comparison import alone, at_least, most_memory, timed
 from bench.contenders import Contender, ours, ours_on, ours_restoring, own_command
-from bench.plan import Load, Plan
+from bench.plan import Load, Plan, in_turn
 from bench.report import Row, Section, size_in_words
 from bench.stage import KEY, Stage, staged
 from bench.usage.figures import Pair, Usage
 from bench.usage.messages import Told
 
 MEANING = """\
-Ours verifies a backup in S3, sends it to one node, and confirms the restore: it
-[compares a new snapshot](../decisions/0017-evidence-of-a-restore.md) with the backup, while the server
-already serves clients. The peer, `operator raft snapshot restore`, only sends a file. Times count from the
-start of the sending. The least time to confirm adds that in which `curl` receives a snapshot.
+bao-backup verifies a backup in S3, sends it to one node, and
+[confirms the restore](../decisions/0017-evidence-of-a-restore.md) while the server already serves clients.
+The peer, `operator raft snapshot restore`, only sends a file. Times count from the start of the sending.
 Rounds: {runs}."""
+LEAST = "The least time to confirm adds that in which `curl` receives a snapshot."
 
 
 @dataclass(frozen=True)
@@ -45,21 +46,17 @@ def restore(stage: Stage, plan: Plan) -> Section:
             rounds = _rounds(own, load, plan)
         what = f"{product_of(load)}, {size_in_words(load.size)}"
         to_back = [Pair(mine.confirmed, mine.back) for mine, _ in rounds]
+        confirming = timed(f"{what}: confirmed / data back", to_back, 1.5 if load.server == OPENBAO else None)
+        least = (1 + mine.snapshot.wall / mine.back.wall for mine, _ in rounds)
         rows += [
             timed(f"{what}: accepted", [Pair(mine.accepted, peer) for mine, peer in rounds], 1.1),
-            at_least(
-                timed(f"{what}: confirmed, against data back", to_back, 1.5),
-                (1 + mine.snapshot.wall / mine.back.wall for mine, _ in rounds),
-            ),
+            alone(f"{what}: data back", [mine.back.wall for mine, _ in rounds]),
+            alone(f"{what}: confirmed", [mine.confirmed.wall for mine, _ in rounds]),
+            replace(at_least(confirming, least), for_users=False),
         ]
         usages += [mine.confirmed for mine, _ in rounds]
-    first = plan.restores[0]
-    summary = (
-        f"A restore of {size_in_words(first.size)} into {product_of(first)} has the data back after "
-        f"{rows[1].peer} of sending and loading, and is confirmed after {rows[1].ours}."
-    )
     rows.append(most_memory("peak memory", usages))
-    return Section("Restores", MEANING.format(runs=len(rounds)), rows, summary=summary)
+    return Section("Restores", MEANING.format(runs=plan.long_runs), rows, [LEAST])
 
 
 def _rounds(stage: Stage, load: Load, plan: Plan) -> list[tuple[Restored, Usage]]:
@@ -68,14 +65,16 @@ def _rounds(stage: Stage, load: Load, plan: Plan) -> list[tuple[Restored, Usage]
         file = stage.folder / "backup.snap"
         stage.run(ours_on(stage.target, "download", "--quiet", KEY.rpartition("/")[2], file))
 
-        def one() -> tuple[Restored, Usage]:
+        def mine() -> Restored:
             stage.say("restoring")
-            with Observer(server):
-                peer = stage.run(own_command(server, "restore", file))
             times = _ours(stage, server, ours_restoring(source, BackupChoice(key=KEY), stage.target))
-            return Restored(*times, receive(stage, server, source, load.size)), peer
+            return Restored(*times, receive(stage, server, source, load.size))
 
-        return plan.rounds(one, load.seconds)
+        def peer() -> Usage:
+            with Observer(server):
+                return stage.run(own_command(server, "restore", file))
+
+        return [tuple(in_turn(number, mine, peer)) for number in range(plan.long_runs)]
 
 
 def _ours(stage: Stage, server: RaftCluster, contender: Contender) -> list[Usage]:

@@ -8,7 +8,6 @@ from bench.contenders import ours, ours_on, rclone_to_sum
 from bench.plan import Plan
 from bench.report import Section, size_in_words
 from bench.stage import KEY, Stage
-from bench.usage.figures import Pair
 
 MEANING = "`verify` checks every checksum of a backup in S3. The peer is `rclone cat | sha256sum`."
 
@@ -19,6 +18,6 @@ def verify(stage: Stage, plan: Plan) -> Section:
         stage.run(ours(stage.source(server), stage.target, KEY))
     mine = ours_on(stage.target, "verify", "--quiet", KEY.rpartition("/")[2])
     peer = rclone_to_sum(stage.target, KEY, stage.rclone)
-    pairs = [Pair(stage.run(mine), stage.run(peer)) for _ in range(plan.runs)]
+    pairs = plan.pairs(lambda: stage.run(mine), lambda: stage.run(peer))
     rows = [timed(size_in_words(plan.verify), pairs), most_memory("peak memory", (p.ours for p in pairs))]
     return Section("Verifying", MEANING, rows)

@@ -7,13 +7,14 @@ import os
 import subprocess
 import sys
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
 from bench.archives import Shape
 from bench.contenders import Contender, Source, curl, curl_to_rclone, ours, own_command
 from bench.places import Bucket, Folder
-from bench.plan import MIB
+from bench.plan import MIB, in_turn
 from bench.stage import KEY, Stage
 from bench.usage.figures import ContenderError, Usage, idle, on_all_processors
 from tests.harness.openbao.cluster import RaftCluster
@@ -27,7 +28,6 @@ FLOOR = Path(__file__).with_name("floor.py")
 class Round:
     """What each contender used."""
 
-    curl: Usage
     save: Usage
     folder: Usage
     rclone: Usage
@@ -50,7 +50,7 @@ class Round:
         return self.empty.wall + on_all_processors(self.floor.processor + servers + max(unused, 0.0))
 
 
-def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> Round:
+def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, number: int) -> Round:
     """Raises ContenderError unless each got a whole snapshot, with at least `data` bytes of entries."""
     header, folder, bucket = _header(stage, server), Folder(stage.folder / "backups"), stage.target
 
@@ -60,24 +60,28 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int) -> R
         place.empty()
         return usage
 
+    steps: dict[str, float] = {}
+
+    def saved() -> Usage:
+        file = folder.folder / KEY
+        file.parent.mkdir(parents=True)
+        save = own_command(server, "save", file)
+        synced = ("sh", "-c", '"$@" && sync "$0"', file, *save.commands[0])
+        usage = stage.run(Contender((synced,), save.variables))
+        check_whole("snapshot save", file.stat().st_size, folder.end_of(KEY), data)
+        steps.update(_floor(stage, file))
+        folder.empty()
+        return usage
+
     received = receive(stage, server, source, data)
-    file, kept = folder.folder / KEY, stage.folder / "saved.snap"
-    file.parent.mkdir(parents=True)
-    save = own_command(server, "save", file)
-    # The link keeps the file for the floor.
-    synced = ("sh", "-c", '"$@" && sync "$0" && ln "$0" "$KEPT"', file, *save.commands[0])
-    saved = stored(Contender((synced,), {**save.variables, "KEPT": str(kept)}), folder)
-    steps = {"receiving": received.processor, **_floor(stage, kept)}
-    kept.unlink()
-    return Round(
-        curl=received,
-        save=saved,
-        folder=stored(ours(source, folder, KEY), folder),
-        rclone=stored(curl_to_rclone(source, header, bucket, KEY, stage.rclone), bucket),
-        bucket=stored(ours(source, bucket, KEY), bucket),
-        empty=_empty(stage),
-        steps=steps,
+    used = in_turn(
+        number,
+        saved,
+        partial(stored, ours(source, folder, KEY), folder),
+        partial(stored, curl_to_rclone(source, header, bucket, KEY, stage.rclone), bucket),
+        partial(stored, ours(source, bucket, KEY), bucket),
     )
+    return Round(*used, empty=_empty(stage), steps={"receiving": received.processor, **steps})
 
 
 def receive(stage: Stage, server: RaftCluster, source: Source, data: int) -> Usage:

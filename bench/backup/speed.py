@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 import statistics
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from functools import partial
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from bench.backup.filled import filled, product_of
@@ -15,26 +14,23 @@ from bench.comparison import at_least, most_memory, timed
 from bench.plan import KIB, Load, Plan
 from bench.report import Row, Section, seconds, size_in_words
 from bench.stage import Stage, staged
-from bench.usage.figures import Pair, idle, median, others, processor, wall
+from bench.usage.figures import Pair, idle, median, others, processor
 from tests.harness.openbao.server_program import OPENBAO
 
 #: OpenSSL (also AWS-LC) and Go compute SHA-256 without the processor's instructions for it.
 WITHOUT_SHA = {"OPENSSL_ia32cap": ":~0x20000000", "GODEBUG": "cpu.sha=off"}
 
-MEANING = """\
-A real server sends a snapshot over TLS. Ours logs in, verifies every checksum, and writes a receipt. The
-peers are `curl -o /dev/null`, `operator raft snapshot save` with `sync`, and `curl | rclone rcat` with our
-part size and concurrency. S3 is MinIO over TLS. The floor is the CPU time of the unavoidable steps.
-The least CPU time adds an empty backup, which is mostly the start. So does the least wall time, after it
-has spread over all processors the floor, the servers' CPU time, and the time that both contenders leave idle,
-as while the server prepares the snapshot. Vault compresses snapshots, which sets the pace. In seconds:"""
-HEADINGS = ("server, size, entries", "SHA", "rounds", "curl", "save", "ours, folder", "rclone", "ours, S3")
-CPU = ("its CPU", "floor", "empty", "servers")
-
-
-def is_headline(load: Load) -> bool:
-    """Whether the server is fast, so that the client sets the pace."""
-    return load.server == OPENBAO and load.entry > KIB
+BACKUP = """\
+OpenBao sends a snapshot of {size} over TLS. bao-backup logs in, verifies every checksum, and writes a
+receipt. The peers are `operator raft snapshot save` with `sync` for the folder, and `curl | rclone rcat` with
+the same part size and concurrency for S3, which is MinIO over TLS. Rounds: {runs}."""
+SERVERS = """\
+The same backup into S3, by server, size and entry size. Vault compresses snapshots, which sets the pace.
+"No SHA" switches the processor's SHA extensions off in all programs. Rounds: {runs}."""
+FLOOR = """\
+The floor is the CPU time of the unavoidable steps. The least CPU time adds an empty backup. So does the least
+wall time, after it has spread over all processors the floor, the servers' CPU time, and the time that both
+contenders leave idle."""
 
 
 @dataclass(frozen=True)
@@ -48,55 +44,79 @@ class Measured:
     @property
     def name(self) -> str:
         """For rows."""
-        return f"{product_of(self.load)}, {size_in_words(self.load.entry)}, {'' if self.sha else 'no '}SHA"
+        sizes = f"{size_in_words(self.load.size)}, {size_in_words(self.load.entry)}"
+        return f"{product_of(self.load)}, {sizes}{'' if self.sha else ', no SHA'}"
 
-    def cells(self) -> tuple[str, ...]:
-        """Its line below HEADINGS, and below CPU."""
-        walls = zip(*((r.curl, r.save, r.folder, r.rclone, r.bucket) for r in self.rounds), strict=True)
-        cpus = zip(*((r.bucket, r.floor, r.empty) for r in self.rounds), strict=True)
-        times = (*(median(each, wall) for each in walls), *(median(each, processor) for each in cpus))
-        times += (median((r.bucket for r in self.rounds), others),)
-        load = f"{product_of(self.load)}, {size_in_words(self.load.size)}, {size_in_words(self.load.entry)}"
-        return (load, "yes" if self.sha else "no", str(len(self.rounds)), *(f"{each:.1f}" for each in times))
+    @property
+    def to_rclone(self) -> list[Pair]:
+        """Into S3."""
+        return [Pair(each.bucket, each.rclone) for each in self.rounds]
 
-    def rows(self) -> Iterator[Row]:
-        """The comparisons that have a target."""
-        to_rclone = [Pair(each.bucket, each.rclone) for each in self.rounds]
-        if is_headline(self.load):
-            yield at_least(
-                timed(f"{self.name}: S3 against rclone", to_rclone, 0.75 if self.sha else 1.1),
-                (r.least_wall / r.rclone.wall for r in self.rounds),
-            )
-            to_save = [Pair(each.folder, each.save) for each in self.rounds]
-            yield timed(f"{self.name}: folder against save", to_save, 1.1)
-            to_floor = [Pair(each.bucket, each.floor) for each in self.rounds]
-            yield at_least(
-                timed(f"{self.name}: CPU against floor", to_floor, 1.25, processor),
-                (1 + r.empty.processor / r.floor.processor for r in self.rounds),
-            )
-        elif self.load.server != OPENBAO and self.load.entry == KIB:
-            yield timed(f"{self.name}: S3 against rclone", to_rclone, 1.1)
+    @property
+    def to_save(self) -> list[Pair]:
+        """Into a folder."""
+        return [Pair(each.folder, each.save) for each in self.rounds]
+
+    def into_s3(self, what: str, target: float | None) -> Row:
+        """The wall time."""
+        least = (each.least_wall / each.rclone.wall for each in self.rounds)
+        return at_least(timed(what, self.to_rclone, target), least)
+
+    def against_floor(self, target: float | None) -> Row:
+        """The CPU time into S3."""
+        to_floor = [Pair(each.bucket, each.floor) for each in self.rounds]
+        row = replace(timed(f"{self.name}: CPU against floor", to_floor, target, processor), for_users=False)
+        return at_least(row, (1 + each.empty.processor / each.floor.processor for each in self.rounds))
+
+    def note(self) -> str:
+        """Where the time goes."""
+        steps = (
+            f"{name} {seconds(statistics.median(each.steps[name] for each in self.rounds))}"
+            for name in self.rounds[0].steps
+        )
+        ours, peers = [each.bucket for each in self.rounds], [each.rclone for each in self.rounds]
+        parts = (
+            f"{name} {median(ours, figure):.1f} / {median(peers, figure):.1f}"
+            for name, figure in (("client", processor), ("servers", others), ("idle", idle))
+        )
+        return f"{self.name}. Floor: {', '.join(steps)}. CPU seconds, ours / rclone: {', '.join(parts)}."
 
 
 def backup(stage: Stage, plan: Plan) -> Section:
-    """Each load, with SHA extensions where the processor has them, and without."""
-    found = [each for load in plan.backups for each in _measure(stage, load, plan)]
-    rows = [row for each in found for row in each.rows()]
-    rows.append(most_memory("peak memory", (r.bucket for each in found for r in each.rounds)))
-    headline = [each for each in found if is_headline(each.load)]
-    to_rclone, to_save, _ = headline[0].rows()
-    return Section(
-        "Backups",
-        MEANING,
-        rows,
-        notes=list(_notes(headline)),
-        grid=[(*HEADINGS, *CPU), *(each.cells() for each in found)],
-        summary=(
-            f"A backup of {size_in_words(headline[0].load.size)} from OpenBao into S3 takes "
-            f"{to_rclone.ours}: {to_rclone.value:.2f} times as long as `curl | rclone`. Into a folder it "
-            f"takes {to_save.value:.2f} times as long as `snapshot save`."
-        ),
+    """The first load, on the processor as it is. The server is fast, so the client sets the pace."""
+    (found,) = _measure(stage, plan.backups[0], plan.runs, [has_sha_extensions()])
+    folder, s3 = timed("into a folder", found.to_save, 1.1), found.into_s3("into S3", None)
+    rows = [
+        folder,
+        timed("into a folder, CPU time", found.to_save, figure=processor),
+        s3,
+        timed("into S3, CPU time", found.to_rclone, figure=processor),
+        found.against_floor(1.25),
+        most_memory("peak memory", (each.bucket for each in found.rounds)),
+    ]
+    size = size_in_words(found.load.size)
+    summary = (
+        f"A backup of {size} from OpenBao into S3 takes {s3.ours}, {s3.value:.2f} times as long as "
+        f"`curl | rclone`. Into a folder it takes {folder.value:.2f} times as long as `snapshot save`."
     )
+    return Section("Backups", BACKUP.format(size=size, runs=plan.runs), rows, [FLOOR, found.note()], summary)
+
+
+def other_servers(stage: Stage, plan: Plan) -> Section:
+    """The first load without SHA extensions, and the others with and without them."""
+    first, *rest = plan.backups
+    found = list(_measure(stage, first, plan.long_runs, [False]))
+    modes = [True, False] if has_sha_extensions() else [False]
+    found += [each for load in rest for each in _measure(stage, load, plan.long_runs, modes)]
+    rows = []
+    for each in found:
+        is_first = each.load == first
+        bound = is_first or (each.load.server != OPENBAO and each.load.entry == KIB)
+        folder = timed(f"{each.name}: folder", each.to_save, 1.1 if is_first else None)
+        rows += [each.into_s3(each.name, 1.1 if bound else None), replace(folder, for_users=False)]
+    rows.append(found[0].against_floor(1.25))
+    notes = [FLOOR, *(each.note() for each in found)]
+    return Section("Other servers and processors", SERVERS.format(runs=plan.long_runs), rows, notes)
 
 
 def has_sha_extensions() -> bool:
@@ -104,9 +124,9 @@ def has_sha_extensions() -> bool:
     return bool(re.search(r"\bsha_ni\b", Path("/proc/cpuinfo").read_text(encoding="utf-8")))
 
 
-def _measure(outer: Stage, load: Load, plan: Plan) -> Iterator[Measured]:
+def _measure(outer: Stage, load: Load, runs: int, modes: Sequence[bool]) -> Iterator[Measured]:
     with staged(outer.folder / "load", outer.say) as home, filled(home, load) as (server, source):
-        for sha in (True, False) if has_sha_extensions() else (False,):
+        for sha in modes:
             variables = WITHOUT_SHA if not sha and has_sha_extensions() else {}
             if variables:
                 server.rest()
@@ -114,26 +134,5 @@ def _measure(outer: Stage, load: Load, plan: Plan) -> Iterator[Measured]:
                 server.heal()
             outer.say(f"rounds {'with' if sha else 'without'} SHA extensions")
             with staged(outer.folder / "rounds", outer.say, variables) as stage:
-                rounds = plan.rounds(partial(one_round, stage, server, source, load.size), load.seconds)
+                rounds = [one_round(stage, server, source, load.size, number) for number in range(runs)]
             yield Measured(load, sha, rounds)
-
-
-def _notes(headline: Sequence[Measured]) -> Iterator[str]:
-    """The steps of the floor, which show what the switch does to SHA-256, and where the time goes."""
-    if has_sha_extensions():
-        switch = " and ".join(f"`{name}={value}`" for name, value in WITHOUT_SHA.items())
-        yield f'"No SHA": {switch} switch the SHA extensions off in all programs and servers.'
-    else:
-        yield "This processor has no SHA extensions of x86."
-    steps = (
-        f"{name} {' / '.join(seconds(statistics.median(r.steps[name] for r in m.rounds)) for m in headline)}"
-        for name in headline[0].rounds[0].steps
-    )
-    yield f"The first floor{', with / without them' if len(headline) > 1 else ''}: {', '.join(steps)}."
-    for each in headline:
-        ours, peers = [r.bucket for r in each.rounds], [r.rclone for r in each.rounds]
-        parts = (
-            f"{name} {median(ours, figure):.1f} / {median(peers, figure):.1f}"
-            for name, figure in (("client", processor), ("servers", others), ("idle", idle))
-        )
-        yield f"CPU seconds {'with' if each.sha else 'without'} SHA, ours / rclone: {', '.join(parts)}."

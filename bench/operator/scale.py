@@ -8,13 +8,12 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from bench.comparison import counted, timed
+from bench.comparison import alone, counted
 from bench.operator.clusters import USER, Clusters, Job, Place
-from bench.operator.earlier import COMMIT, earlier_source, run_from
 from bench.operator.requests import Requests, in_words, succeeded
 from bench.plan import Scale
 from bench.report import Row, Section, seconds
-from bench.usage.figures import ContenderError, Pair, Usage, median, processor, wall
+from bench.usage.figures import ContenderError, Usage
 from bench.usage.processes import peak_memory, processor_seconds
 from tests.cluster.operator.program import Operator
 from tests.harness.kubernetes.control_plane import ControlPlane, Part
@@ -33,8 +32,7 @@ AT_REST, LOOKS, LOOK = 0.1, 8, 0.25
 
 MEANING = """\
 A real control plane has {clusters:,} clusters; pods are stand-ins. Watches and the Lease do not count as
-requests. The peer is the manager of commit {commit}, which computes no findings and has no allowlists. A
-manager also asks every few minutes whether etcd was restored: a short rest can miss that.
+requests. A manager also asks every few minutes whether etcd was restored: a short rest can miss that.
 Rounds of the restart: {restarts}."""
 
 
@@ -46,11 +44,10 @@ def operator(folder: Path, scale: Scale, say: Callable[[str], None]) -> Section:
 
 
 class _Round:
-    """One run of it all; rows and notes gather as it goes on."""
+    """One run of it all; rows gather as it goes on."""
 
     def __init__(self, plane: ControlPlane, folder: Path, scale: Scale, say: Callable[[str], None]) -> None:
         assert plane.audit_log is not None
-        self._folder = folder
         self._scale = scale
         self._say = say
         self._clusters = Clusters(plane, scale.clusters, scale.namespaces)
@@ -61,7 +58,6 @@ class _Round:
         #: Seconds from a change of schedules to their slot.
         self._notice = 30 + scale.due / 100
         self.rows: list[Row] = []
-        self.notes: list[str] = []
 
     def section(self) -> Section:
         """All of it."""
@@ -79,8 +75,8 @@ class _Round:
                 self._operator.kill()
         self._operator.check_log()
         self._memory_and_errors()
-        meaning = MEANING.format(clusters=self._scale.clusters, commit=COMMIT, restarts=self._scale.restarts)
-        return Section("The manager on Kubernetes", meaning, self.rows, self.notes)
+        meaning = MEANING.format(clusters=self._scale.clusters, restarts=self._scale.restarts)
+        return Section("The manager on Kubernetes", meaning, self.rows)
 
     # --- the parts of it -----------------------------------------------------------------------
 
@@ -105,38 +101,19 @@ class _Round:
 
     def _restart(self) -> None:
         """With nothing to do: it lists and watches, and writes nothing."""
-        source = earlier_source(self._folder)
         ours: list[tuple[Usage, int]] = []
-        peers: list[Usage] = []
         for _ in range(self._scale.restarts):
             self._operator.stop()
-            peers += [self._restart_of_peer(source)] if source else []
             ours.append(self._time_to_rest(self._operator))
             self._note_memory()
-        mine = median((usage for usage, _ in ours), wall)
+        restart = alone("restart, until it rests", [usage.wall for usage, _ in ours])
         # On a busy machine the manager may lose its Lease, and begin again.
-        self._notice = max(self._notice, 2 * mine)
-        what = "restart, until it rests"
-        if peers:
-            pairs = [Pair(usage, peer) for (usage, _), peer in zip(ours, peers, strict=True)]
-            self.rows += [timed(what, pairs, 1.0), timed("its CPU time", pairs, figure=processor)]
-        else:
-            self.rows.append(Row(what, seconds(mine), "", mine, unit=" s"))
-            self.notes.append(f"The restart has no peer and no target: git has no commit {COMMIT} here.")
-        self.rows.append(counted("writes of a restart", max(writes for _, writes in ours), 0))
-
-    def _restart_of_peer(self, source: Path) -> Usage:
-        """What it uses until it rests. It takes our statuses as they are."""
-        peer = run_from(source, self._clusters.operator(self._folder / "peer.log"))
-        try:
-            usage, writes = self._time_to_rest(peer)
-        finally:
-            if peer.running:  # not `stop`: the defects in its log are history
-                peer.terminate()
-                peer.wait_ended()
-        if writes:
-            self.notes.append(f"The peer made {writes:,} writes, so its restart took longer than it should.")
-        return usage
+        self._notice = max(self._notice, 2 * restart.value)
+        self.rows += [
+            restart,
+            alone("its CPU time", [usage.processor for usage, _ in ours]),
+            counted("writes of a restart", max(writes for _, writes in ours), 0),
+        ]
 
     def _time_to_rest(self, manager: Operator) -> tuple[Usage, int]:
         """Start a manager; what it uses until it rests, and its writes."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bench.archives import Shape
-from bench.comparison import PEAK_LIMIT, most_memory
+from bench.comparison import PEAK_LIMIT, peaks
 from bench.places import Container, GoogleBucket, Place
 from bench.plan import Plan
 from bench.report import Row, Section, size_in_words
@@ -27,31 +27,35 @@ IDENTITY_LIMIT = 130
 
 MEMORY = """\
 Peak memory of a run with static keys, on a replayed snapshot. The stores are MinIO, fake-gcs-server and
-Azurite."""
-IDENTITIES = "Such a run loads the vendor's library. The identity services are stand-ins."
+Azurite. Rounds: {runs}."""
+IDENTITIES = "Such a run loads the vendor's library. The identity services are stand-ins. Rounds: {runs}."
 
 
 def memory(stage: Stage, plan: Plan) -> Section:
-    """One backup into each store, and a large one into S3. fake-gcs-server would need minutes for that."""
+    """Rounds into S3, one backup into each emulator, which is slow, and a large one into S3."""
     small, large = plan.memory
     key = stage.folder / "credentials.json"
     key.write_text(AccountKey().file, encoding="utf-8")
     with _emulators(stage, None) as (google, azure):
-        places = {"GCS": GoogleBucket(google, BUCKET, key), "Azure": azure, "S3": stage.target}
-        rows = _peaks(stage, small, places, PEAK_LIMIT)
-    rows += _peaks(stage, large, {"S3": stage.target}, PEAK_LIMIT)
-    summary = f"A backup of {size_in_words(large)} into S3 needs {rows[-1].ours} of memory."
-    return Section("Memory", MEMORY, rows, summary=summary)
+        emulated = {"GCS": GoogleBucket(google, BUCKET, key), "Azure": azure}
+        rows = _peaks(stage, small, {"S3": stage.target, **emulated}, PEAK_LIMIT, plan.runs)
+    rows += _peaks(stage, large, {"S3": stage.target}, PEAK_LIMIT, 1)
+    summary = (
+        f"With static keys, a backup of {size_in_words(small)} into S3 needs {rows[0].ours} of memory. "
+        f"One of {size_in_words(large)} needed {rows[-1].ours}."
+    )
+    return Section("Memory", MEMORY.format(runs=plan.runs), rows, summary=summary)
 
 
-def _peaks(stage: Stage, size: int, places: Mapping[str, Place], limit: float) -> list[Row]:
-    archive = stage.archive(Shape(size))
+def _peaks(stage: Stage, size: int, places: Mapping[str, Place], limit: float, runs: int) -> list[Row]:
+    """The first place gets `runs` backups, and the others one."""
+    archive, rows = stage.archive(Shape(size)), []
     with stage.replay(archive) as server:
         source = stage.source(server)
-        return [
-            most_memory(f"{name}, {size_in_words(size)}", [stage.back_up(source, archive.size, place)], limit)
-            for name, place in places.items()
-        ]
+        for name, place in places.items():
+            usages = [stage.back_up(source, archive.size, place) for _ in range(1 if rows else runs)]
+            rows.append(peaks(f"{name}, {size_in_words(size)}", usages, limit))
+    return rows
 
 
 @contextmanager
@@ -81,10 +85,11 @@ class _WithIdentity:
 
 
 def identities(stage: Stage, plan: Plan) -> Section:
-    """One backup with an identity of each cloud."""
+    """Backups with an identity of each cloud."""
     with _with_identities(stage) as places:
-        rows = _peaks(stage, plan.memory[0], places, IDENTITY_LIMIT)
-    return Section("Memory with a cloud identity", IDENTITIES, rows)
+        rows = _peaks(stage, plan.memory[0], places, IDENTITY_LIMIT, plan.runs)
+    summary = f"With an identity of AWS, it needs {rows[0].ours}."
+    return Section("Memory with a cloud identity", IDENTITIES.format(runs=plan.runs), rows, summary=summary)
 
 
 @contextmanager

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import statistics
-
 from bench.archives import Shape
+from bench.comparison import alone
 from bench.plan import MIB, Plan
-from bench.report import Row, Section, seconds
+from bench.report import Section
 from bench.stage import Stage
 
-MEANING = "The start of a run is mostly imports."
+MEANING = "The start of a run with static keys is mostly imports. Rounds: {runs}."
 
 
 def start(stage: Stage, plan: Plan) -> Section:
@@ -18,7 +17,7 @@ def start(stage: Stage, plan: Plan) -> Section:
     with stage.replay(archive) as server:
         source = stage.source(server)
         begun = [stage.back_up(source, archive.size, stage.target).begun for _ in range(plan.starts)]
-        took = statistics.median(server.first_request_after(each) - each for each in begun) / 1e9
-    return Section(
-        "Start", MEANING, [Row("until the first request to the server", seconds(took), "", took, unit=" s")]
-    )
+        took = [(server.first_request_after(each) - each) / 1e9 for each in begun]
+    row = alone("until the first request to the server", took)
+    summary = f"A run with static keys starts in {row.ours}."
+    return Section("Start", MEANING.format(runs=plan.starts), [row], summary=summary)

@@ -87,11 +87,6 @@ class Pair:
 Figure = Callable[[Usage], float]
 
 
-def ratio(pairs: Iterable[Pair], figure: Figure) -> float:
-    """The median of the ratios ours / peer, taken pair by pair: the machine's drift falls out."""
-    return statistics.median(figure(pair.ours) / figure(pair.peer) for pair in pairs)
-
-
 def median(usages: Iterable[Usage], figure: Figure) -> float:
     """The median of one figure."""
     return statistics.median(map(figure, usages))

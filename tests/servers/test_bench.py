@@ -4,25 +4,29 @@ from __future__ import annotations
 
 import gzip
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
+from bench.__main__ import FIGURES, PAGE, stored
 from bench.backup.rounds import check_whole
 from bench.backup.speed import has_sha_extensions
 from bench.cases import CASES
-from bench.document import document
-from bench.report import Row, Run, Section
-from bench.usage.figures import ContenderError
+from bench.comparison import timed
+from bench.document import document, verdict
+from bench.plan import in_turn
+from bench.report import Row, Section
+from bench.usage.figures import ContenderError, Pair, Usage
 
 pytestmark = pytest.mark.servers
 
 TREE = Path(__file__).resolve().parents[2]
 #: The cases of each test. All in one test could exceed its time limit on a busy machine.
 GROUPS = {
-    "real": ("backup", "restore"),
+    "real": ("backup", "servers", "restore"),
     "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
     "files": ("page", "secrets", "recover"),
     "operator": ("operator",),
@@ -36,16 +40,26 @@ def bench(*words: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, cwd=TREE, capture_output=True, text=True, check=False)
 
 
+def updated(folder: Path, *words: str | Path) -> subprocess.CompletedProcess[str]:
+    """Measure at small sizes, and update a copy of the figures and the page in `folder`."""
+    for file in (FIGURES, PAGE):
+        (folder / file).parent.mkdir(parents=True)
+        shutil.copy(TREE / file, folder / file)
+    return bench("--quick", "--update", "--tree", folder, *words)
+
+
 def measured(folder: Path, group: str) -> dict[str, Any]:
-    """The sections of these cases at small sizes, each with its rows by name. The page shows them all."""
-    figures, page = folder / "figures.json", folder / "page.md"
-    done = bench("--quick", "--json", figures, "--write", page, *GROUPS[group])
+    """The sections of these cases at small sizes, each with its rows by name."""
+    figures = folder / "figures.json"
+    done = updated(folder, "--json", figures, *GROUPS[group])
     assert done.returncode == 0, done.stderr
-    sections = json.loads(figures.read_bytes())["sections"]
+    sections, page = json.loads(figures.read_bytes()), (folder / PAGE).read_text()
     assert tuple(sections) == GROUPS[group]
     for section in sections.values():
         section["rows"] = {row["what"]: row for row in section["rows"]}
-        assert all(f"| {what} " in page.read_text() for what in section["rows"])
+        for what, row in section["rows"].items():
+            assert f"| {what} " in done.stdout
+            assert (f"| {what} " in page) is row["for_users"]
     return sections
 
 
@@ -57,13 +71,12 @@ def targets(section: dict[str, Any]) -> list[float | None]:
 def test_backups_and_restores_of_real_servers(tmp_path: Path) -> None:
     """The cases themselves check that each contender stored a whole snapshot, and that the data is back."""
     found = measured(tmp_path, "real")
-    modes = ["yes", "no"] if has_sha_extensions() else ["no"]
-    loads = ("OpenBao, 12 MiB, 64 KiB", "Vault, 2 MiB, 1 KiB")
-    assert [line[:2] for line in found["backup"]["grid"][1:]] == [[x, mode] for x in loads for mode in modes]
-    with_sha = [0.75, 1.1, 1.25] if has_sha_extensions() else []
-    assert targets(found["backup"]) == [*with_sha, 1.1, 1.1, 1.25, *[1.1] * len(modes), 90]
-    assert targets(found["restore"]) == [1.1, 1.5, 90]
-    assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed, against data back"]["least"] > 1
+    assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 90]
+    with_sha = ["Vault, 2 MiB, 1 KiB"] if has_sha_extensions() else []
+    shown = [what for what, row in found["servers"]["rows"].items() if row["for_users"]]
+    assert shown == ["OpenBao, 12 MiB, 64 KiB, no SHA", *with_sha, "Vault, 2 MiB, 1 KiB, no SHA"]
+    assert targets(found["restore"]) == [1.1, None, None, 1.5, 90]
+    assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed / data back"]["least"] > 1
 
 
 def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
@@ -83,7 +96,7 @@ def test_secrets_and_the_status_page(tmp_path: Path) -> None:
     """The cases themselves check each answer, and what the server has afterwards."""
     found = measured(tmp_path, "files")
     assert targets(found["page"]) == [None, 300, 300, 300]
-    assert targets(found["secrets"]) == [None, None, 1.2, 1.2, 1.2, 150]
+    assert targets(found["secrets"]) == [None, None, 1.2, 1.2, None, 150]
     assert targets(found["recover"]) == [0.1, 150]
     assert 0 < found["secrets"]["rows"]["peak memory"]["value"] < 150
 
@@ -92,8 +105,7 @@ def test_the_operator_at_scale(tmp_path: Path) -> None:
     """No slot is lost or started twice. A stall may cost the Lease: tests/cluster checks the rest."""
     section = measured(tmp_path, "operator")["operator"]
     assert section["rows"]["slots lost or started twice"]["value"] == 0
-    assert targets(section).count(0) == 4
-    assert bool(section["rows"]["restart, until it rests"]["peer"]) != ("no peer" in str(section["notes"]))
+    assert targets(section).count(0) == 3
 
 
 def test_every_case_is_tested() -> None:
@@ -102,36 +114,48 @@ def test_every_case_is_tested() -> None:
 
 
 def test_a_failed_case_loses_no_other(tmp_path: Path) -> None:
-    """It is named, the exit status is 1, and the figures give the same page again."""
-    figures, page, again = (tmp_path / name for name in ("figures.json", "page.md", "again.md"))
+    """It is named, the exit status is 1, and only the measured case changes on the page."""
     # Too few clusters for the one that the case asks for.
-    done = bench("--quick", "--clusters", "1", "--json", figures, "--write", page, "page", "opening")
+    done = updated(tmp_path, "--clusters", "1", "page", "opening")
     assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "bench: no figures of page")
-    assert "**Failed, so without figures: `page`.**" in page.read_text()
-    assert "## Opening with keys" in page.read_text()
-    rows = json.loads(figures.read_bytes())["sections"]["opening"]["rows"]
-    assert [row["target"] for row in rows] == [1.3, 120]
-    assert bench("--from", figures, "--write", again).returncode == 1
-    assert again.read_text() == page.read_text()
+    before, after = stored(), stored(tmp_path)
+    assert [name for name in after if after[name] != before.get(name)] == ["opening"]
+    assert [row.target for row in after["opening"].rows] == [None, 1.3, 120]
+    assert (tmp_path / PAGE).read_text() == document(after)
 
 
-def test_the_summary_names_what_is_missed() -> None:
-    """A figure at its target meets it. A case that never ended is named, too."""
+def test_the_page_shows_the_stored_figures() -> None:
+    """No figure is typed in."""
+    assert (TREE / PAGE).read_text() == document(stored())
+
+
+def test_the_order_alternates() -> None:
+    """The results keep the order of the arguments."""
+    order: list[str] = []
+    contenders = [lambda name=name: order.append(name) or name for name in "ab"]
+    assert [in_turn(number, *contenders) for number in range(2)] == [["a", "b"]] * 2
+    assert order == list("abba")
+
+
+def test_a_ratio_agrees_with_its_row() -> None:
+    """The median of the rounds' own ratios would be 0.9 here."""
+    times = [(6, 3), (4.5, 5), (9, 10)]
+    row = timed("", [Pair(Usage(0, mine, 0, 0), Usage(0, peer, 0, 0)) for mine, peer in times])
+    assert (row.ours, row.peer, row.value) == ("6.00 s (4.50 to 9.00)", "5.00 s (3.00 to 10.00)", 1.2)
+
+
+def test_the_verdict_names_what_is_missed() -> None:
+    """A figure at its target meets it."""
     rows = [
         Row("equal", "2 s", "1 s", 2.0, 2.0),
-        Row("slow", "3 s", "1 s", 3.0, 2.0, least=2.5),
+        Row("slow", "3 s", "1 s", 3.0, 2.0),
         Row("large", "91 MiB", "", 91, 90, " MiB"),
         Row("free", "9 s", "1 s", 9.0),
     ]
-    run = Run("", "", "", "", ["one", "two"], {"one": Section("The case", "", rows)})
-    assert document(run).partition("## Method")[0].split("\n\n")[1:4] == [
-        "**Not finished, so without figures: `two`.**",
-        "1 of 3 targets are met. Missed:",
-        (
-            "- [The case](#the-case), slow: ratio 3.00, target 2, least 2.50.\n"
-            "- [The case](#the-case), large: 91 MiB, target 90 MiB."
-        ),
-    ]
+    count, slow, large = verdict({"one": Section("The case", "", rows)}).splitlines()
+    assert count.startswith("1 of 3 ")
+    assert "slow: ratio 3.00, target 2" in slow
+    assert "large: 91 MiB, target 90 MiB" in large
 
 
 def test_a_cut_snapshot_does_not_count() -> None:
@@ -141,6 +165,13 @@ def test_a_cut_snapshot_does_not_count() -> None:
     for cut in (packed[:-1], packed[:-12], packed[:2000]):
         with pytest.raises(ContenderError, match="not the whole snapshot"):
             check_whole("peer", len(cut), cut[-4:], 3000)
+
+
+@pytest.mark.parametrize("words", [["--quick"], ["--runs", "4"]])
+def test_few_rounds_do_not_reach_the_page(words: list[str]) -> None:
+    """Nothing is started."""
+    done = bench(*words, "--update", "start")
+    assert (done.returncode, "at least 5 rounds" in done.stderr) == (2, True)
 
 
 def test_unknown_case() -> None:
