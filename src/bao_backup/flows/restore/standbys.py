@@ -32,6 +32,7 @@ MOST_PATHS = 5000
 _REPLICATION = 2.0
 #: The number of requests in which a load balancer would show the leader.
 _SAMPLES = 12
+_BALANCER = "the leader answers there, too: name each node with --to"
 _UNANSWERED = (LeaderError, LeaderLostError)
 
 
@@ -120,7 +121,7 @@ def check_nodes(
     others = [each for each in standbys if each not in asked]
     comparison = _Comparison(bao, leader, undone(), cancellation)
     checks = [comparison.check(each) for each in (*asked, *map(standby_at, spare))]
-    if len(others) > sum(each.state is not Freshness.NOT_CHECKED for each in checks[len(asked) :]):
+    if len(others) > sum(each.why != _BALANCER for each in checks[len(asked) :]):
         why = "no given address is known to be its own: name each node with --to"
         checks += [NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in others]
     if not bao.read_own(leader, "sys/leader", login=False).data.get("is_self"):
@@ -148,7 +149,7 @@ class _Comparison:
             return Freshness.NOT_CHECKED, "it is sealed, or does not answer as a standby"
         for _ in range(_SAMPLES):
             if self._bao.read_own(_at(node), "sys/leader", login=False).data.get("is_self"):
-                return Freshness.NOT_CHECKED, "the leader answers there, too: name each node with --to"
+                return Freshness.NOT_CHECKED, _BALANCER
         if _forwards(self._bao, node):
             return Freshness.FRESH, "it forwards every request to the leader"
         gaps: list[str] = []

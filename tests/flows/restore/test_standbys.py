@@ -1,0 +1,78 @@
+"""A standby is called fresh only on evidence: each gap makes it "not checked"."""
+
+from __future__ import annotations
+
+import pytest
+from tests.core.restore.samples import A, B, C, sample
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.restore.standby_check import Undone
+from bao_backup.core.server.nodes import Leader, OwnAnswer
+from bao_backup.core.server.routes import Balancing, Route
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.restore.standbys import check_nodes
+
+NOTHING = Undone(frozenset(), frozenset())
+MOUNTS = "sys/mounts"
+
+
+class TwoStandbys:
+    """Three nodes with equal data, except for `special`: (address, path) -> an answer, or None for none."""
+
+    def __init__(self, special, balancing=Balancing.NONE):
+        self.special, self.balancing = special, balancing
+
+    def nodes(self):
+        """A leads."""
+        return sample("ass").nodes
+
+    def route(self, _leader):
+        """Of the leader's address."""
+        return Route(balancing=self.balancing)
+
+    def read_own(self, node, path, *, login=True):
+        """The members' Raft addresses match no given address."""
+        servers = [{"node_id": name, "address": f"host:{name}", "voter": True} for name in "123"]
+        usual = {
+            "sys/storage/raft/configuration": {"config": {"servers": servers}},
+            "sys/leader": {"is_self": node.address == A, "leader_cluster_address": "https://host:1"},
+        }
+        assert login or path in ("sys/leader", "sys/internal/ui/mounts")
+        answer = self.special.get((node.address, path), OwnAnswer(200, usual.get(path, {})))
+        if answer is None:
+            raise LeaderLostError(f"read {path}", "connection refused")
+        return answer
+
+
+def states(bao, undone=NOTHING):
+    """Name -> verdict."""
+    found = check_nodes(bao, Leader(address=A), lambda: undone, Cancellation(SystemClock()))
+    return {each.node.name: each.state for each in found}
+
+
+@pytest.mark.parametrize(
+    ("special", "of_b", "of_c"),
+    [
+        ({}, "fresh", "fresh"),
+        ({(B, MOUNTS): OwnAnswer(307, {})}, "fresh", "fresh"),
+        ({(B, MOUNTS): OwnAnswer(500, {})}, "not checked", "fresh"),
+        ({(B, MOUNTS): None}, "not checked", "fresh"),
+        ({(each, MOUNTS): OwnAnswer(403, {}) for each in (A, B, C)}, "not checked", "not checked"),
+    ],
+)
+def test_a_missing_answer_is_no_evidence(special, of_b, of_c):
+    """Nor are equal refusals."""
+    assert states(TwoStandbys(special)) == {A: "fresh", B: of_b, C: of_c}
+
+
+def test_without_the_data_from_before():
+    """A removed policy could be in a cache."""
+    assert states(TwoStandbys({}), None) == {A: "fresh", B: "not checked", C: "not checked"}
+
+
+def test_load_balancers():
+    """Neither the leader's answers nor a standby's may come through one."""
+    assert states(TwoStandbys({}, Balancing.PER_CONNECTION)) == {"2": "not checked", "3": "not checked"}
+    found = states(TwoStandbys({(B, "sys/leader"): OwnAnswer(200, {"is_self": True})}))
+    assert [found[each] for each in (B, "2", "3")] == ["not checked"] * 3
