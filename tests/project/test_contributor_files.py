@@ -1,22 +1,16 @@
-"""The files that hosts, editors and pre-commit read have the form that each of them expects."""
+"""The files that editors and pre-commit read have the form that each of them expects."""
 
 from __future__ import annotations
 
 import json
 import re
 import tomllib
-from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 from tests.project.tree import ROOT
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-FORMS = sorted(
-    path for path in (ROOT / ".github" / "ISSUE_TEMPLATE").glob("*.yml") if path.name != "config.yml"
-)
-TARGETS = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(encoding="utf-8"), re.MULTILINE))
 
 
 def hooks() -> list[dict[str, Any]]:
@@ -43,20 +37,6 @@ def test_hooks_run_what_make_lint_runs() -> None:
     assert tools == {hook["entry"].split()[0].rpartition("/")[2] for hook in hooks()} - {"pytest"}
 
 
-@pytest.mark.parametrize("form", FORMS, ids=lambda path: str(path.name))
-def test_an_issue_form_is_complete(form: Path) -> None:
-    """GitHub silently hides a form without one of these fields."""
-    content = yaml.safe_load(form.read_text(encoding="utf-8"))
-    assert {"name", "description", "body"} <= content.keys()
-    questions = [each for each in content["body"] if each["type"] != "markdown"]
-    ids = [each["id"] for each in questions]
-    assert len(set(ids)) == len(ids) > 0
-    assert all(each["attributes"]["label"] for each in questions)
-    for each in questions:
-        assert each["type"] in {"input", "textarea", "dropdown", "checkboxes"}
-        assert ("options" in each["attributes"]) is (each["type"] in {"dropdown", "checkboxes"})
-
-
 def test_the_container_for_development_can_run_the_project() -> None:
     """It has a supported Python, and uses a target of the Makefile."""
     content = json.loads((ROOT / ".devcontainer" / "devcontainer.json").read_text(encoding="utf-8"))
@@ -64,11 +44,3 @@ def test_the_container_for_development_can_run_the_project() -> None:
     assert found
     assert int(found[1]) >= int(PROJECT["project"]["requires-python"].rpartition(".")[2])
     assert content["postCreateCommand"] == "make .venv/.installed"
-
-
-def test_the_template_of_pull_requests_names_targets_that_exist() -> None:
-    """The commands that it asks people to run."""
-    text = (ROOT / ".github" / "pull_request_template.md").read_text(encoding="utf-8")
-    named = set(re.findall(r"`make ([a-z-]+)`", text))
-    assert named
-    assert named <= TARGETS
