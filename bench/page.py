@@ -42,7 +42,7 @@ def status_page(folder: Path, count: int) -> Section:
         first = _time(url, f"All <b>{count}</b>")
         rows = [Row("first request", seconds(first), "", first, unit=" s")]
         for what, query, expected in (
-            ("all clusters", "", f"{count // 10} of {count} clusters need attention"),
+            ("all clusters", "", f"{count // 10} of {count} clusters are critical"),
             ("filtered by name", "?q=vault-77", ">default/vault-77</a>"),
             ("one cluster", "cluster?namespace=default&name=vault-77", "28 done"),
         ):

@@ -23,8 +23,7 @@ ALERTS = ROOT / "deploy" / "chart" / "files" / "alerts.yaml"
 HEAD = f"""\
 # Metrics
 
-Managers serve these metrics for Prometheus at `/metrics` on port 9180. The page is generated from the code:
-change nothing here.
+Managers serve these metrics for Prometheus at `/metrics` on port 9180. This page is generated from the code.
 
 [alerts.yaml](../../deploy/chart/files/alerts.yaml) is a rules file for Prometheus, and
 [dashboard.json](../../deploy/chart/files/dashboard.json) a dashboard for Grafana. The chart installs them

@@ -1,4 +1,4 @@
-"""Errors of the configuration, a document or the command line: nothing was started."""
+"""Errors of the configuration, a document or the command line."""
 
 from __future__ import annotations
 
