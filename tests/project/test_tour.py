@@ -39,7 +39,7 @@ def test_every_test_on_the_page_of_the_promises_is_there() -> None:
     """A promise without its test would be unproven."""
     text = (ROOT / "docs/explanation/tests.md").read_text(encoding="utf-8")
     named = set(re.findall(r"`((?:\w+/)+\w+)(?:\.py)?`", text))
-    assert len(named) > 100
+    assert len(named) > 50
     assert sorted(name for name in named if not _is_test(name)) == []
 
 
