@@ -56,6 +56,7 @@ nav:
       - Google Cloud: docs/how-to/gcs.md
       - Azure: docs/how-to/azure.md
       - Permissions: docs/how-to/policies.md
+      - Encrypted backups: docs/how-to/encryption.md
       - Signed backups: docs/how-to/signing.md
       - From a program: docs/how-to/python.md
       - Moving from another tool: docs/how-to/moving.md

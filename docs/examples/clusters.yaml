@@ -75,7 +75,10 @@ spec:
         schedule: ""              # default: after every backup
         fallback: true            # default false: true takes the backup when the primary target cannot
         retention: {keepDaily: 30, keepMonthly: 12}  # default: it keeps everything; `prune` works here, too
-        target: {bucket: bao-backups-offsite, credentialsSecretRef: {name: offsite}}
+        target:
+          bucket: bao-backups-offsite
+          credentialsSecretRef: {name: offsite}
+          encryption: {recipients: [age1jyem60rtme4s7akpzvmnf4kc60te65skxhsu579n5zzrhnx9uy5s0hg7ec]}
     inventoryDropPercent: 50      # default 50: warn if a mount lost more of its entries, and drop no older backup
     # How old the last backup, verification and drill may become. Default: by the schedules (docs/reference/findings.md).
     objectives: {maxAge: 26h, maxVerifyAge: 8d, maxDrillAge: 35d}
@@ -96,6 +99,8 @@ spec:
       storageClass: STANDARD_IA   # default: the bucket's own; also Google's classes and Azure's access tiers
       tags: {team: platform}      # default: none; of each object; s3 and azure
       metadata: {cluster: bao}    # default: none; of each object; s3, gcs and azure
+      encryption:                 # default: none; encrypt before the upload, to age or SSH public keys
+        recipients: [age1jyem60rtme4s7akpzvmnf4kc60te65skxhsu579n5zzrhnx9uy5s0hg7ec]  # use your own: nobody has this identity
       objectLock:                 # default: none; lock each object (the bucket has to allow it)
         mode: GOVERNANCE          # required: or COMPLIANCE, which nobody may end
         days: 30                  # required: from the beginning of its upload

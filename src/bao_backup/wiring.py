@@ -138,6 +138,15 @@ def read_trusted_keys(files: Sequence[Path]) -> tuple[TrustedKey, ...]:
     return tuple(keys)
 
 
+def identities_in(paths: Sequence[str | Path]) -> tuple[object, ...]:
+    """The private keys in these files and folders, which decrypt backups. Raises ConfigurationError."""
+    if not paths:
+        return ()
+    from bao_backup.adapters.keys.identities import read_identities
+
+    return tuple(each for path in paths for each in read_identities(Path(path)))
+
+
 def bao_of(settings: RunSettings) -> Bao:
     """The connection to the cluster's servers."""
     return connect(settings.bao)

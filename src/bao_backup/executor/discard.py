@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from bao_backup import __version__
 from bao_backup.core.catalog.evidence import DiscardedBackup
+from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
@@ -20,9 +21,10 @@ from bao_backup.flows.backup.discard import discard, find_body, refuse_if_held
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
 from bao_backup.flows.catalog.damage import WRONG_BYTES, damage_inside
 from bao_backup.flows.catalog.read import read_small
-from bao_backup.flows.catalog.reading import read_contents
+from bao_backup.flows.catalog.reading import check_backup, read_contents
 from bao_backup.flows.catalog.source import SnapshotSource, find_receipt
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import AGE_MAGIC
 
 _OF_KEYS = (ArchiveForgedError, RecordsUnreadableError)
 #: Evidence against the backup itself. Every other error means that it was not checked.
@@ -86,13 +88,16 @@ def _fault_of(
     """What is wrong with the backup now. Raises if it is good, or could not be checked."""
     key, context = source.stored.key, source.context
     doing = f"discard {key}"
-    if source.receipt is None and not read_small(source.store, key, len(GZIP_MAGIC)).startswith(GZIP_MAGIC):
+    magic = AGE_MAGIC if is_encrypted(key) else GZIP_MAGIC
+    if source.receipt is None and not read_small(source.store, key, len(magic)).startswith(magic):
         why = "not checked: it has no receipt, and another program may have packed or encrypted it"
         raise NotASnapshotError(doing, why, hint="delete it with the store's own tool, if you are sure")
     try:
         context.reporter.report(f"reading {source.name}")
-        read_contents(source)
+        decrypted = check_backup(source) is not None
         marked = damage_inside(source)
+        if marked is not None and not decrypted:
+            read_contents(source)  # it names the recipients
         if marked is not None and marked.reason == DrillFailedError.reason:
             drill.execute(replace(order_of(source), canaries=()), source, context)
         elif marked is not None and marked.reason in {each.reason for each in _OF_KEYS}:

@@ -26,7 +26,7 @@ from bao_backup.flows.restore.run import RestoreFlow
 from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
-from bao_backup.wiring import connect, signing_key_of, store_of_location, trusted_keys_of
+from bao_backup.wiring import connect, identities_in, signing_key_of, store_of_location, trusted_keys_of
 
 
 class RestorePorts(NamedTuple):
@@ -102,6 +102,7 @@ def execute_restore(
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
     started = context.clock.now()
     stop = context.cancellation
+    context = context._replace(identities=stop.wait_for(lambda: identities_in(settings.identities)))
     if settings.other_sources:
         from bao_backup.executor.sources import with_source
 

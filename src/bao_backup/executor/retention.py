@@ -35,7 +35,7 @@ def apply_retention(
 
     Returns the outcome, including failures.
     """
-    clock, stop, reporter = context
+    clock, stop, reporter, _ = context
     try:
         if waiting := count_waiting(backups, policy, clock.now()):
             some = count_in_words(waiting, "backup")

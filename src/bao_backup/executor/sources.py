@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.flows.catalog.across import Targets
@@ -50,6 +51,8 @@ def with_source(
     context.reporter.report(f"the backup is in the target {found.target.name}")
     if not found.target.decides:  # its own newest backup does not count
         choice = replace(choice, key=found.backup.key, latest=False, before=None)
+    elif choice.key and plain_key(choice.key) == plain_key(found.backup.key):
+        choice = replace(choice, key=found.backup.key)
     safety = settings.safety
     if safety == first and PRIMARY in targets.silent:
         safety = next((places[each.name] for each in targets.answered if each.decides), safety)

@@ -46,7 +46,7 @@ def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) ->
 
     Raises LeaderError after the wait, or at once if waiting does not help.
     """
-    clock, cancellation, reporter = context
+    clock, cancellation, reporter, _ = context
     bao.set_pause(partial(pause_for_rate_limit, context))
     begun = clock.monotonic()
     reported, suggested, first_index = "", "", 0

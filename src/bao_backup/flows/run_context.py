@@ -9,8 +9,10 @@ from bao_backup.ports import Clock, Reporter
 
 
 class RunContext(NamedTuple):
-    """The clock, the cancellation and the reporter of one run."""
+    """The clock, the cancellation, the reporter and the age identities of one run."""
 
     clock: Clock
     cancellation: Cancellation
     reporter: Reporter
+    #: The private keys that decrypt backups, from `wiring.identities_in`.
+    identities: tuple[object, ...] = ()

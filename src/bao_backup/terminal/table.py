@@ -28,7 +28,7 @@ COLOURS = {
     **dict.fromkeys(("Pending", "Validating", "Running", "Adopted", "Skipped"), _NEUTRAL),
 }
 #: A backup's key or name, and its short id. Commands accept the id in place of the key.
-_KEY = re.compile(r"\S*Z-([0-9a-f]{8})\.snap")
+_KEY = re.compile(r"\S*Z-([0-9a-f]{8})\.snap(?:\.age)?")
 SHORTENED = "Keys are short ids here. Add `| cat` to see them whole."
 
 

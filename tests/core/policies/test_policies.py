@@ -106,9 +106,9 @@ def test_who_verifies_writes_receipts_and_results_alone() -> None:
     """Never a body, a pin or a mark. It deletes only records of damage."""
     found = statements(s3_policy.aws_policy(asked(AWS, Purpose.VERIFY)))
     assert list(found) == ["Backups", "Receipts", "Holds", "List"]
-    snap = "arn:aws:s3:::backups/openbao/prod/*.snap"
+    snap = "arn:aws:s3:::backups/openbao/prod/*"
     results = [f"{snap}.{kind}-*.json" for kind in ("verified", "damaged", "opened", "drilled")]
-    assert found["Receipts"]["Resource"] == [f"{snap}.json", *results]
+    assert found["Receipts"]["Resource"] == [f"{snap}.snap.json", f"{snap}.snap.age.json", *results]
     assert found["Receipts"]["Action"] == ["s3:PutObject"]
     assert (found["Holds"]["Action"], found["Holds"]["Resource"]) == (["s3:DeleteObject"], results[1])
 
@@ -121,6 +121,7 @@ def test_who_prunes_writes_no_backup() -> None:
     assert found["Receipts"]["Action"] == ["s3:PutObject"]
     assert found["Receipts"]["Resource"] == [
         "arn:aws:s3:::backups/openbao/prod/*.snap.json",
+        "arn:aws:s3:::backups/openbao/prod/*.snap.age.json",
         "arn:aws:s3:::backups/openbao/prod/.bao-backup-check-*",
     ]
     assert request.keys
@@ -210,7 +211,8 @@ def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
     assert written.permissions == ["storage.objects.create"]
     folder = 'resource.name.startsWith("projects/_/buckets/b/objects/openbao/prod/'
     assert written.expression == (
-        f'({folder}") && resource.name.endsWith(".snap.json")) || ({folder}.bao-backup-check-"))'
+        f'({folder}") && resource.name.endsWith(".snap.json")) || '
+        f'({folder}") && resource.name.endsWith(".snap.age.json")) || ({folder}.bao-backup-check-"))'
     )
     files = to_value(gcs.gcs_bundle(request))["files"]
     assert files["store-write-condition.json"]["expression"] == written.expression
@@ -225,6 +227,7 @@ def test_who_prunes_on_azure_writes_no_backup() -> None:
     assert written_condition(request) == (
         f"((!(ActionMatches{{'{blobs}/write'}}) AND !(ActionMatches{{'{blobs}/add/action'}})) OR "
         f"(@Resource[{blobs}:path] StringLike 'it?s/openbao/prod/*.snap.json' OR "
+        f"@Resource[{blobs}:path] StringLike 'it?s/openbao/prod/*.snap.age.json' OR "
         f"@Resource[{blobs}:path] StringLike 'it?s/openbao/prod/.bao-backup-check-*'))"
     )
     sheet = to_value(azure_bundle(request))
@@ -457,9 +460,11 @@ def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpo
             assert not pattern.fullmatch(f"b/more/{found.prefix}/x.snap.json")
             for probe in probes:
                 pattern = literal(probe.removeprefix("arn:aws:s3:::"))
-                if purpose is Purpose.PRUNE:
+                if purpose is Purpose.PRUNE and probe == probes[-1]:
                     assert pattern.fullmatch(f"b/{found.prefix}/.bao-backup-check-0a1b2c3d")
                 assert not pattern.fullmatch(f"b/{found.prefix}/x.snap.pinned-2027.json")
+                assert not pattern.fullmatch(f"b/{found.prefix}/x.snap.age.pinned-2027.json")
+                assert not pattern.fullmatch(f"b/{found.prefix}/x.snap.age")
                 assert not pattern.fullmatch(f"b/{found.prefix}/2026-11-22T02-00-00Z-0a1b2c3d.snap")
         elif each["Sid"] == "Holds":
             backup = f"{found.prefix}/2026-11-22T02-00-00Z-0a1b2c3d.snap"

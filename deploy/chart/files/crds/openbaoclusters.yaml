@@ -358,6 +358,30 @@ spec:
                             minimum: 1
                             maximum: 36500
                             description: Days, counted from the start of the upload.
+                      encryption:
+                        description: Encrypt backups before the upload, in the age format.
+                        type: object
+                        required:
+                        - recipients
+                        x-kubernetes-validations:
+                        - rule: self.recipients.size() > 0
+                          message: expected at least one public key
+                          fieldPath: .recipients
+                        properties:
+                          recipients:
+                            type: array
+                            maxItems: 16
+                            items:
+                              type: string
+                              minLength: 1
+                              description: An age or SSH public key.
+                              maxLength: 2048
+                              x-kubernetes-validations:
+                              - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
+                                  [A-Za-z0-9+/=]+(?: .*)?)$'')'
+                                message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa ...;
+                                  never the private one'
+                            description: Public keys. The private key of each one decrypts the backups. Name two.
                       proxy:
                         type: string
                         maxLength: 2048
@@ -1249,6 +1273,31 @@ spec:
                                 minimum: 1
                                 maximum: 36500
                                 description: Days, counted from the start of the upload.
+                          encryption:
+                            description: Encrypt backups before the upload, in the age format.
+                            type: object
+                            required:
+                            - recipients
+                            x-kubernetes-validations:
+                            - rule: self.recipients.size() > 0
+                              message: expected at least one public key
+                              fieldPath: .recipients
+                            properties:
+                              recipients:
+                                type: array
+                                maxItems: 16
+                                items:
+                                  type: string
+                                  minLength: 1
+                                  description: An age or SSH public key.
+                                  maxLength: 2048
+                                  x-kubernetes-validations:
+                                  - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
+                                      [A-Za-z0-9+/=]+(?: .*)?)$'')'
+                                    message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa ...;
+                                      never the private one'
+                                description: Public keys. The private key of each one decrypts the backups. Name
+                                  two.
                           proxy:
                             type: string
                             maxLength: 2048
@@ -1713,6 +1762,31 @@ spec:
                                   minimum: 1
                                   maximum: 36500
                                   description: Days, counted from the start of the upload.
+                            encryption:
+                              description: Encrypt backups before the upload, in the age format.
+                              type: object
+                              required:
+                              - recipients
+                              x-kubernetes-validations:
+                              - rule: self.recipients.size() > 0
+                                message: expected at least one public key
+                                fieldPath: .recipients
+                              properties:
+                                recipients:
+                                  type: array
+                                  maxItems: 16
+                                  items:
+                                    type: string
+                                    minLength: 1
+                                    description: An age or SSH public key.
+                                    maxLength: 2048
+                                    x-kubernetes-validations:
+                                    - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
+                                        [A-Za-z0-9+/=]+(?: .*)?)$'')'
+                                      message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa
+                                        ...; never the private one'
+                                  description: Public keys. The private key of each one decrypts the backups. Name
+                                    two.
                             proxy:
                               type: string
                               maxLength: 2048

@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-import importlib
 import subprocess
 import tempfile
 from base64 import b64encode
 from collections.abc import Sequence
 from pathlib import Path
 
+import pyrage
+
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import ExtraMissingError
 
 _AGE = "age1"
 _DOING = "encrypt the new unseal keys"
 
 
 def check_recipient(recipient: str) -> None:
-    """Encrypt a test text for the recipient. Raises ConfigurationError or ExtraMissingError."""
+    """Encrypt a test text for the recipient. Raises ConfigurationError."""
     encrypt_to(recipient, "test")
 
 
@@ -33,11 +33,6 @@ def encrypt_to(recipient: str, text: str) -> str:
 
 
 def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
-    try:
-        pyrage = importlib.import_module("pyrage")
-    except ImportError:
-        hint = "install the extra, as pip install '/path/to/bao-backup[age]'"
-        raise ExtraMissingError(_DOING, "the library pyrage is not installed", hint=hint) from None
     try:
         encrypted: bytes = pyrage.encrypt(text, [pyrage.x25519.Recipient.from_str(recipient)])
     except pyrage.RecipientError:

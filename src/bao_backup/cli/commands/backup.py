@@ -24,6 +24,7 @@ from bao_backup.cli.selection.cluster import (
     selection_options,
     with_trusted_keys,
 )
+from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients
 from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options, server_options
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
@@ -71,6 +72,7 @@ With --output json, a failed run prints its result, too.
 
 @click.command("backup", epilog=EPILOG)
 @selection_options
+@encrypt_option("the backup in --target")
 @server_options()
 @class_option
 @output_option
@@ -113,6 +115,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
 
             return _of_class(settings_of_target(source, server), trigger)
         refuse_server_options(server)
+        refuse_recipients(source)
         if source.config is None:  # a manager's run: the manager checks for restores
             return adjusted(load_settings(None, source.cluster, source.secrets))
         from bao_backup.core.resolve.local import runs_of_slot

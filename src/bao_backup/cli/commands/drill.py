@@ -9,6 +9,7 @@ import click
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, drill_options
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.drill.result import DrillResult
@@ -39,6 +40,7 @@ code is 0 if the drill passed, and 1 if it could not judge the backup.
 
 @click.command("drill", epilog=EPILOG)
 @selection_options
+@identity_option
 @drill_options
 @click.argument("what", metavar="[FILE|KEY]", default="latest")
 @click.option("--timeout", metavar="DURATION", help="How long the drill may take. Default: no limit.")

@@ -94,6 +94,9 @@ class ClusterSelection:
     target_name: str | None = None
     #: Whether --config is on the command line, and not only in BAO_BACKUP_CONFIG.
     config_by_hand: bool = False
+    #: The files of --identity, and the public keys of --encrypt-to.
+    identity_files: tuple[Path, ...] = ()
+    recipients: tuple[str, ...] = ()
 
     def of_target(self) -> ClusterSelection:
         """The selection without the configuration, for commands that need only the target here."""
@@ -115,6 +118,8 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         source = ClusterSelection(
             **{name: options.pop(name) for name in names},
             config_by_hand=_by_hand(given_as("config")),
+            identity_files=options.pop("identity_files", ()),
+            recipients=options.pop("encrypt_to", ()),
         )
         if source.target_name and (source.config is None or source.target) and not options.get("manager"):
             hint = "give --config, and no --target"

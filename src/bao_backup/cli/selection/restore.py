@@ -10,6 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
+from bao_backup.cli.selection.encryption import refuse_recipients
 from bao_backup.cli.selection.server import ServerOptions, client_certificate, select_server
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
@@ -83,8 +84,11 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
         hint = "name its digest with --expect-sha256 instead"
         raise ConfigurationError(DOING, "--trusted-key is for a store: a file has no signature", hint=hint)
     if source.config is not None and not _is_without_document(source):
-        return _by_document(source, source.config, choice)
-    return _without_document(source, choice)
+        refuse_recipients(source)
+        settings = _by_document(source, source.config, choice)
+    else:
+        settings = _without_document(source, choice)
+    return replace(settings, identities=tuple(map(str, source.identity_files)))
 
 
 def _is_without_document(source: ClusterSelection) -> bool:

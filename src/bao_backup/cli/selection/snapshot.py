@@ -13,6 +13,7 @@ from typing import Any
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.target import SelectedBackups, select_backups
 from bao_backup.core.catalog.attestation import AttestationKind, Predicate
@@ -28,7 +29,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import print_message, quiet_option
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.terminal.reporter import ScopedReporter
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.wiring import identities_in, stopped_by_signals
 
 
 @dataclass(frozen=True)
@@ -39,6 +40,7 @@ class NamedSnapshot:
     stored: Stored
     #: The backups of its cluster. None for a file.
     selected: SelectedBackups | None = None
+    identities: tuple[object, ...] = ()
 
     @property
     def name(self) -> str:
@@ -48,7 +50,7 @@ class NamedSnapshot:
     def source(self, context: RunContext) -> SnapshotSource:
         """The snapshot with its receipt, ready to be read."""
         recorder = None if self.selected is None else self.selected.recorder
-        return open_source(self.store, self.stored, context, recorder)
+        return open_source(self.store, self.stored, context._replace(identities=self.identities), recorder)
 
 
 @dataclass(frozen=True)
@@ -98,7 +100,7 @@ def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
     def with_opening(*, source: ClusterSelection, keys: KeySource, quiet: bool, **options: Any) -> Any:
         return command(opening=Opening(source, keys, quiet), **options)
 
-    return selection_options(keys_options(quiet_option(with_opening)))
+    return selection_options(identity_option(keys_options(quiet_option(with_opening))))
 
 
 def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
@@ -108,11 +110,11 @@ def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
 
 def find_snapshots(names: Sequence[str], source: ClusterSelection) -> list[NamedSnapshot]:
     """Find several snapshots. The document is read and the store is opened once, and not at all for files."""
-    found, selected = [], None
+    found, selected, identities = [], None, identities_in(source.identity_files)
     for what in names:
         if os.path.isfile(what):
             file = SnapshotFile(Path(what))
-            found.append(NamedSnapshot(file, file.head(str(Path(what)))))
+            found.append(NamedSnapshot(file, file.head(str(Path(what))), None, identities))
             continue
         if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
             why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
@@ -121,7 +123,7 @@ def find_snapshots(names: Sequence[str], source: ClusterSelection) -> list[Named
         if selected is None or (selected.listed and source.target is None):  # of several targets
             selected = select_backups(source, key=what)
         key = selected.find_readable(what).key
-        found.append(NamedSnapshot(selected.store, selected.store.head(key), selected))
+        found.append(NamedSnapshot(selected.store, selected.store.head(key), selected, identities))
     return found
 
 

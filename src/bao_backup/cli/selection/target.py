@@ -210,7 +210,7 @@ def open_target(source: ClusterSelection) -> OpenTarget:
     check_together(source)
     if source.target is None:
         return _opened(_settings_of_target(source))
-    target = parse_target_url(source.target)
+    target = parse_target_url(source.target).encrypting_to(source.recipients)
     folder = "" if source.credentials is None else str(source.credentials.absolute())
     credentials = read_secret_folder(folder) if folder else os.environ
     if folder and target.provider.facts.remote and not find_credentials(credentials):

@@ -40,7 +40,7 @@ def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunS
         name=name,
         trigger=Trigger.MANUAL,
         bao=server.settings,
-        target=parse_target_url(source.target or ""),
+        target=parse_target_url(source.target or "").encrypting_to(source.recipients),
         credentials=CredentialFiles(folder=folder),
     )
 

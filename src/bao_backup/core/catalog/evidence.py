@@ -39,6 +39,8 @@ class ReadBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     time: Moment
     size: int
+    #: Whether an encrypted backup was decrypted, too, and held the receipt's snapshot.
+    decrypted: bool = False
     tool: str
 
 

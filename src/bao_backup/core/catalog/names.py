@@ -1,7 +1,7 @@
 """Creates and parses names: keys of backups and receipts, and names of runs. No other module does this.
 
 A key is `<pathPrefix>/<namespace>/<cluster>/[<class>-]<timestamp>-<id>.snap`. Its receipt is the same key
-plus `.json`. All names are functions of the slot, so that a repeated run finds its own objects.
+plus `.json`. Encryption adds `.age`. Names are functions of the slot, so a repeated run finds its objects.
 """
 
 from __future__ import annotations
@@ -28,16 +28,18 @@ BREAK_GLASS_KIND = "break-glass"
 KINDS_BY_NAME = frozenset({PRE_RESTORE_KIND, BREAK_GLASS_KIND})
 
 SNAPSHOT_SUFFIX = ".snap"
+_AGE_SUFFIX = ".age"
+BACKUP_SUFFIXES = (SNAPSHOT_SUFFIX, SNAPSHOT_SUFFIX + _AGE_SUFFIX)
 _RECEIPT_SUFFIX = ".json"
 _KIND = re.compile(r"[a-z][a-z0-9]*(?:-[a-z0-9]+)*")
 _ID = re.compile(r"[0-9a-f]{8}")
 _NAME = re.compile(
     r"(?:(?P<kind>[a-z][a-z0-9]*(?:-[a-z0-9]+)*)-)?"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z"
-    r"-(?P<id>[0-9a-f]{8})\.snap"
+    r"-(?P<id>[0-9a-f]{8})\.snap(?:\.age)?"
 )
 _ATTESTED = re.compile(
-    r"(?P<key>.+\.snap)\."
+    r"(?P<key>.+\.snap(?:\.age)?)\."
     r"(?P<what>taken|verified|damaged|shrunk|accepted|opened|drilled|resealed|pinned|unpinned|discarded)-"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z\.json"
 )
@@ -141,6 +143,27 @@ def backup_key(prefix: str, taken: datetime, short_id: str, kind: str = "") -> s
     return f"{prefix}/{name}{SNAPSHOT_SUFFIX}"
 
 
+def is_encrypted(key: str) -> bool:
+    """Whether this key of a backup is that of an encrypted one."""
+    return key.endswith(BACKUP_SUFFIXES[1])
+
+
+def plain_key(key: str) -> str:
+    """A backup's key without the suffix for encryption. It is the same in every target."""
+    return key.removesuffix(_AGE_SUFFIX) if is_encrypted(key) else key
+
+
+def stored_key(key: str, *, encrypted: bool) -> str:
+    """The key of this backup where it is encrypted, or where it is not."""
+    return plain_key(key) + (_AGE_SUFFIX if encrypted else "")
+
+
+def beside(backup: str, key: str) -> str:
+    """The key of a receipt or statement, as it is beside `backup`: the same backup in another target."""
+    rest = key.removeprefix(plain_key(backup))
+    return backup + (rest.removeprefix(_AGE_SUFFIX) if rest.startswith(f"{_AGE_SUFFIX}.") else rest)
+
+
 def receipt_key(key: str) -> str:
     """The key of a backup's receipt."""
     return key + _RECEIPT_SUFFIX
@@ -216,7 +239,7 @@ def backup_key_of_companion(key: str) -> str | None:
     """The key of the backup that `<backup>.<anything>.json` is beside. None for any other key."""
     folder, _, name = key.rpartition("/")
     stem, _, rest = name.partition(f"{SNAPSHOT_SUFFIX}.")
-    backup = f"{folder}/{stem}{SNAPSHOT_SUFFIX}"
+    backup = stored_key(f"{folder}/{stem}{SNAPSHOT_SUFFIX}", encrypted=rest.startswith("age."))
     return backup if rest.endswith(_RECEIPT_SUFFIX) and parse_key(backup, folder) else None
 
 

@@ -7,11 +7,14 @@ unknown versions.
 from __future__ import annotations
 
 from datetime import datetime
+from typing import NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
+from bao_backup.core.catalog.names import is_encrypted, plain_key, stored_key
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
@@ -41,6 +44,37 @@ class Verification(Value, frozen=True, kw_only=True, omit_defaults=False):
     time: Moment
 
 
+class Fingerprint(NamedTuple):
+    """The size and the SHA-256 of some bytes."""
+
+    size: int
+    sha256: str
+
+
+class Encryption(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """Who can decrypt an object, and what they get."""
+
+    format: str = "age"
+    #: Their public keys. Empty if unknown, as for an adopted backup.
+    recipients: tuple[str, ...]
+    snapshot_size: int
+    snapshot_sha256: str
+
+
+class EncryptedContents(Contents, frozen=True, kw_only=True):
+    """A snapshot's contents, with the object that it was encrypted into."""
+
+    stored: Fingerprint
+    recipients: tuple[str, ...]
+
+
+def stored_as(contents: Contents) -> Fingerprint:
+    """The object that holds this snapshot."""
+    if isinstance(contents, EncryptedContents):
+        return contents.stored
+    return Fingerprint(contents.size, contents.sha256)
+
+
 class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The stored object, its digests, and its contents."""
 
@@ -48,6 +82,8 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     key: str
     size: int
     sha256: str
+    #: None: the object is the snapshot itself.
+    encryption: Encryption | None = None
     #: None for backups of other tools, and if the executor died before it wrote the receipt.
     started: Moment | None = None
     #: When the server began to send the snapshot, in the successful attempt. The data is not newer.
@@ -83,6 +119,38 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
         """The time of the data, as precisely as it is known: a run may wait for a leader, and retry."""
         return self.stream_started or self.started
 
+    @property
+    def stored(self) -> Fingerprint:
+        """The object. Checking it needs no key."""
+        return Fingerprint(self.size, self.sha256)
+
+    @property
+    def plain(self) -> Fingerprint:
+        """The snapshot. It is the same in every target."""
+        inside = self.encryption
+        return Fingerprint(inside.snapshot_size, inside.snapshot_sha256) if inside else self.stored
+
+    @property
+    def recipients(self) -> tuple[str, ...]:
+        """The public keys that the object is encrypted to, as far as they are known."""
+        return self.encryption.recipients if self.encryption else ()
+
+    def before_encryption(self) -> Receipt:
+        """The receipt of the same backup in a target that does not encrypt."""
+        size, sha256 = self.plain
+        return replace(self, key=plain_key(self.key), size=size, sha256=sha256, encryption=None)
+
+    def of_object(self, contents: Contents) -> Receipt:
+        """This receipt of a plain snapshot, for the object that holds `contents`."""
+        if not isinstance(contents, EncryptedContents):
+            return self
+        size, sha256 = contents.stored
+        inside = Encryption(
+            recipients=contents.recipients, snapshot_size=contents.size, snapshot_sha256=contents.sha256
+        )
+        key = stored_key(self.key, encrypted=True)
+        return replace(self, key=key, size=size, sha256=sha256, encryption=inside)
+
 
 def identity_of(namespace: str, name: str, leader: Leader | None) -> ClusterIdentity:
     """The cluster's identity, with the data of its leader if there is one."""
@@ -110,7 +178,7 @@ def adopted_receipt(
         verification=verification,
         compared=False,
         tool=tool,
-    )
+    ).of_object(contents)
 
 
 def encode_receipt(receipt: Receipt) -> bytes:
@@ -149,4 +217,6 @@ def decode_receipt(body: bytes, key: str) -> Receipt:
         raise VerificationError(doing, f"not a receipt: {error}", hint=hint) from error
     if receipt.key != key:
         raise VerificationError(doing, f"it belongs to another backup, {receipt.key}", hint=hint)
+    if is_encrypted(key) != (receipt.encryption is not None):
+        raise VerificationError(doing, "it contradicts the key about encryption", hint=hint)
     return receipt

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, time, timedelta
 from itertools import chain, groupby, islice
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import KINDS_BY_NAME, SNAPSHOT_SUFFIX, checked_kind
+from bao_backup.core.catalog.names import KINDS_BY_NAME, SNAPSHOT_SUFFIX, checked_kind, plain_key
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
@@ -85,9 +85,11 @@ def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBack
     """
     backups = tuple(backups)
     whole = tuple(b for b in backups if text in (b.key, b.key.rpartition("/")[2]))
+    # A backup has one name, whether this target encrypts it or not.
+    whole = whole or tuple(b for b in backups if f"/{plain_key(b.key)}".endswith(f"/{plain_key(text)}"))
     if whole or len(text) < _SHORTEST_PART:
         return whole
-    names = ((b, b.key.rpartition("/")[2].removesuffix(SNAPSHOT_SUFFIX)) for b in backups)
+    names = ((b, plain_key(b.key).rpartition("/")[2].removesuffix(SNAPSHOT_SUFFIX)) for b in backups)
     return tuple(b for b, name in names if name.startswith(text) or name.endswith(f"-{text}"))
 
 

@@ -31,7 +31,15 @@ from bao_backup.core.documents.schema.rules import (
     Same,
     only_if,
 )
-from bao_backup.core.documents.secondary import COPY, MOST_SECONDARY, PLACE, PRIMARY, SecondaryTarget, clashes
+from bao_backup.core.documents.secondary import (
+    COPY,
+    MOST_SECONDARY,
+    PLACE,
+    PRIMARY,
+    SecondaryTarget,
+    clashes,
+    encryption_faults,
+)
 from bao_backup.core.documents.signing import SigningSpec, TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.upkeep import CopySpec, PruneSpec, RestoreTestSpec, ScrubSpec
@@ -231,6 +239,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         """Also secondary targets that clash with another target."""
         yield from super().faults()
         yield from clashes(self.target, self.copy, self.secondary_targets)
+        yield from encryption_faults(self.target, self.copy, self.secondary_targets)
 
     @property
     def secondaries(self) -> tuple[SecondaryTarget, ...]:

@@ -16,6 +16,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import checked_path_prefix
+from bao_backup.core.documents.encryption import EncryptionSpec, public_keys
 from bao_backup.core.documents.object_rules import (
     METADATA_RULES,
     READ_AT_ONCE,
@@ -174,6 +175,9 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     object_lock: Annotated[
         ObjectLock | None, Meta(description="Lock each object; the bucket has to allow locks.")
     ] = None
+    encryption: Annotated[
+        EncryptionSpec | None, Meta(description="Encrypt backups before the upload, in the age format.")
+    ] = None
     proxy: Annotated[
         str,
         Meta(max_length=2048),
@@ -222,6 +226,15 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     def credentials_secret(self) -> str:
         """The name of the Secret with the storage credentials. Empty if there is none."""
         return self.credentials_secret_ref.name if self.credentials_secret_ref else ""
+
+    @property
+    def recipients(self) -> tuple[str, ...]:
+        """The public keys that backups are encrypted to. Empty: they are not encrypted."""
+        return public_keys(self.encryption.recipients) if self.encryption else ()
+
+    def encrypting_to(self, recipients: tuple[str, ...]) -> Self:
+        """The target with these recipients. Without any, it stays as it is."""
+        return replace(self, encryption=EncryptionSpec(recipients=recipients)) if recipients else self
 
     @property
     def account(self) -> str:

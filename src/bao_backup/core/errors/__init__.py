@@ -13,6 +13,7 @@
     │   ├── DrillInconclusiveError    DrillInconclusive: a drill could not judge the backup
     │   ├── MountsNotServedError      MountsNotServed: a drill's server lacks engines or logins
     │   ├── CanaryError               CanaryDiffers: a secret is not as the drill expects it
+    │   ├── IdentityError             IdentityMissing: no identity decrypts the backup
     │   ├── KeysUnusableError         KeysUnusable: no keys, too few, or for another seal
     │   ├── SealUnsupportedError      SealUnsupported: only a server can open this seal
     │   ├── KeyServiceError           KeyServiceFailed: transit or a KMS does not decrypt
@@ -78,6 +79,7 @@
     │   ├── ArchiveError              ArchiveCorrupt: the data is not a complete snapshot
     │   │   └── ArchiveTruncatedError   ArchiveTruncated: the archive is incomplete
     │   ├── StoredDiffersError        StoredDiffers: the object is not the one that was sent
+    │   │   └── DecryptedDiffersError  DecryptedDiffers: it decrypts to another snapshot
     │   ├── UntrustedBackupError      BackupNotTrusted: no trusted key signed it
     │   ├── ReceiptVersionError       ReceiptTooNew: a newer bao-backup wrote it
     │   ├── BackupUnexpectedError     BackupUnexpected: complete, but not the expected one

@@ -67,3 +67,13 @@ class RecordsUnreadableError(VerificationError):
 
     reason = "RecordsUnreadable"
     default_hint = "take another backup and prove it; if it fails, too, the server's data is damaged"
+
+
+class IdentityError(ConfigurationError):
+    """A backup is encrypted, and no given identity decrypts it. That says nothing against the backup."""
+
+    reason = "IdentityMissing"
+    default_hint = (
+        "give the private key of a recipient with --identity FILE; to a manager's drill or restore, with"
+        " identitySecretRef"
+    )

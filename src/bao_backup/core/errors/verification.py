@@ -34,6 +34,12 @@ class StoredDiffersError(VerificationError):
     default_hint = "do not restore from it; find out who else writes to the bucket, and take another backup"
 
 
+class DecryptedDiffersError(StoredDiffersError):
+    """An encrypted object matches its receipt, but does not decrypt to the receipt's snapshot."""
+
+    reason = "DecryptedDiffers"
+
+
 class UntrustedBackupError(VerificationError):
     """No trusted key signed the backup's receipt, so the backup does not count."""
 

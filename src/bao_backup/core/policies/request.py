@@ -18,7 +18,7 @@ from bao_backup.core.values import Value
 DEFAULT_AUDIENCE = "openbao-internal"
 _LONGEST_LABEL = 100
 #: The names of receipts, and of the history's objects.
-_RECEIPTS = "*.snap.json"
+_RECEIPTS = ("*.snap.json", "*.snap.age.json")
 
 
 class Purpose(StrEnum):
@@ -80,7 +80,8 @@ def needed(permissions: Permissions, operations: AbstractSet[Operation]) -> list
 
 
 def _statements(*kinds: str) -> tuple[str, ...]:
-    return tuple(f"*.snap.{kind}-*.json" for kind in kinds)
+    """Their names beside plain and encrypted backups: Google allows too few conditions for two lists."""
+    return tuple(f"*.{kind}-*.json" for kind in kinds)
 
 
 class Accounts(NamedTuple):
@@ -158,10 +159,10 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         if self.purpose is Purpose.VERIFY:
             # No pin and no mark of a shrunk backup is among these names, nor the end of one.
             results = _statements("verified", "damaged", "opened", "drilled")
-            return Operations({Operation.READ}, write, (_RECEIPTS, *results), _statements("damaged"))
+            return Operations({Operation.READ}, write, (*_RECEIPTS, *results), _statements("damaged"))
         if self.purpose is Purpose.PRUNE:
             # A small object shows the store's clock. A backup that stays after all gets its receipt back.
-            names = (_RECEIPTS, ".bao-backup-check-*")
+            names = (*_RECEIPTS, ".bao-backup-check-*")
             return Operations({*read, Operation.DELETE}, write, names)
         # A restore reads the backup, and writes a safety backup like any run. A copy replaces a damaged one.
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()

@@ -85,6 +85,8 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     safety: BackupLocation | None = None
     #: The file with the key that signs the safety backup; empty: it is not signed.
     signing_key: str = ""
+    #: Files or folders with the private keys that decrypt backups.
+    identities: tuple[str, ...] = ()
     #: With any key here, only a backup that one of them signed is restored.
     trusted_keys: tuple[TrustedKey, ...] = ()
     deadline_seconds: float = DEFAULT_DEADLINE

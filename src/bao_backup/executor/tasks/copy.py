@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.retention import plan_retention
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import Selection, newest_good
@@ -129,9 +130,12 @@ def _kept_there(
     """The backups without those that the second target's policy would delete at once."""
     late = missing_copies(wanted, copies)
     keys = {each.key for each in late}
+    replaced = set(map(plain_key, keys))
     # A lock would only delay the deletion of a copy that nobody wants.
     rules = replace(policy, locked_for=None)
-    planned = plan_retention([*late, *(each for each in copies if each.key not in keys)], rules, now)
+    planned = plan_retention(
+        [*late, *(each for each in copies if plain_key(each.key) not in replaced)], rules, now
+    )
     dropped = keys & {each.backup.key for each in planned.dropped}
     return tuple(each for each in wanted if each.key not in dropped)
 
@@ -142,13 +146,15 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
     wanted, copies = planned.wanted, planned.copies
     # A pin reaches its copy however old the backup is.
     late, statements = missing_copies(wanted, copies), missing_statements(planned.backups, copies)
-    there = {copy.key for copy in copies if copy.good}
-    left_out = sum(not backup.good and backup.key not in there for backup in wanted)
+    there = {plain_key(copy.key) for copy in copies if copy.good}
+    left_out = sum(not backup.good and plain_key(backup.key) not in there for backup in wanted)
     if left_out:
         context.reporter.report(_describe_left_out(left_out))
     rate = target.max_bytes_per_second or 0
     limit = limited(rate, target.part_size, context.clock, context.cancellation.wait)
-    flow = CopyFlow(selected.store, second.store, context, selected.trusted, limit, selected.recorder)
+    flow = CopyFlow(
+        selected.store, second.store, context, selected.trusted, limit, selected.recorder, target.recipients
+    )
     if late:
         flow.sweep(selected.prefix)
     verdicts, interrupted = collect_verdicts(
@@ -167,7 +173,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
     left = sum(backup.key not in done for backup in late)
     error = _explained(interrupted, second, left)
     # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
-    newest = {backup.key for backup in newest_good(wanted) if backup.key not in there}
+    newest = {backup.key for backup in newest_good(wanted) if plain_key(backup.key) not in there}
     archived = {each.key for each in verdicts if each.reason == ObjectArchivedError.reason} - newest
     if archived:
         count = count_in_words(len(archived), "archived backup")
@@ -234,8 +240,8 @@ def _describe_newer_copy(
 
     It is of another cluster of this name, or somebody deleted it.
     """
-    keys = {backup.key for backup in backups}
-    own = next((copy for copy in copies if copy.good and copy.key in keys), None)
+    keys = {plain_key(backup.key) for backup in backups}
+    own = next((copy for copy in copies if copy.good and plain_key(copy.key) in keys), None)
     for newest in newest_good(copies):
         if own is not None and newest.taken > backups[0].taken:
             gone = f"{newest.key} is not in {selected.store.location} any more: retention did not delete it"

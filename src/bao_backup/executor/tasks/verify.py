@@ -22,6 +22,8 @@ class VerifyRequest(NamedTuple):
 
     selected: SelectedBackups
     backups: Sequence[StoredBackup]
+    #: With any, encrypted backups are decrypted, too.
+    identities: tuple[object, ...] = ()
 
 
 class Verified(NamedTuple):
@@ -38,7 +40,7 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
         selected.namespace,
         selected.name,
         selected.store,
-        context,
+        context._replace(identities=request.identities),
         selected.signing_key,
         selected.target.target,
     )

@@ -14,7 +14,8 @@ from math import inf
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import SigningKey
-from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.names import stored_key
+from bao_backup.core.catalog.receipt import Receipt, stored_as
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.server import (
     LeaderError,
@@ -38,6 +39,7 @@ from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.early_end import explain_early_end
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import encrypted
 from bao_backup.flows.transfer.digest import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited, transfer
 from bao_backup.ports import Bao, Store
@@ -87,6 +89,8 @@ class BackupFlow:
         log_in: Callable[[Leader], None] | None = None,
         watch: InventoryWatch | None = None,
     ) -> None:
+        # The target alone decides on encryption, whoever made the key.
+        settings = replace(settings, key=stored_key(settings.key, encrypted=bool(settings.target.recipients)))
         self._settings = settings
         self._bao = bao
         self._store = store
@@ -187,7 +191,7 @@ class BackupFlow:
         self._stream_started = self._context.clock.now()
         with closing(stream), self._context.cancellation.closing(stream.close):
             self._context.reporter.report(f"streaming into {self._store.location}/{self._settings.key}")
-            chunks = self._proven(stream)
+            chunks = encrypted(self._proven(stream), self._settings.target.recipients)
             stored, contents = transfer(
                 self._store,
                 self._settings.key,
@@ -196,7 +200,7 @@ class BackupFlow:
                 self._retry.abort,
                 self._limit(),
             )
-        stored = self._own.check(stored, contents)
+        stored = self._own.check(stored, stored_as(contents))
         self._own.warnings += stream.leader_check.warnings
         return self._own.write_receipt(
             leader,

@@ -16,7 +16,7 @@ from bao_backup.core.catalog.attestation import SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import parse_key, receipt_key
-from bao_backup.core.catalog.receipt import Receipt, Verification, encode_receipt, identity_of
+from bao_backup.core.catalog.receipt import Fingerprint, Receipt, Verification, encode_receipt, identity_of
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
@@ -34,7 +34,7 @@ from bao_backup.flows.backup.first_run import try_receipt
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.attestations import record_reading
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
-from bao_backup.flows.catalog.read import compare, read_receipt, read_whole
+from bao_backup.flows.catalog.read import compare, read_back, read_receipt, read_whole
 from bao_backup.flows.catalog.signatures import sign_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
@@ -110,7 +110,7 @@ class BackupObject:
     def _is_whole(self, body: Stored, receipt: Receipt) -> bool:
         """Verify the backup of the other start: somebody may have replaced it."""
         try:
-            compare(receipt, read_whole(self._store, body, self._context))
+            compare(receipt, read_back(self._store, body, self._context))
         except VerificationError as error:
             self._context.reporter.report(f"{error.message}: it will be replaced")
             return False
@@ -123,7 +123,7 @@ class BackupObject:
         if warning := try_receipt(self._store, self._settings.prefix, number, self._settings.earlier):
             self.warnings.append(warning)
 
-    def check(self, stored: Stored, contents: Contents) -> Stored:
+    def check(self, stored: Stored, sent: Fingerprint) -> Stored:
         """Compare the stored object with the sent data, and return its present description.
 
         The object is read back if `verify` requires that, and if its ETag has changed since the upload: some
@@ -135,28 +135,27 @@ class BackupObject:
             self.warnings.append(NO_LOCK)
         head = self._store.head(self._settings.key)
         if not _same(stored, head):
-            self._check_same_data(head, contents, doing)
+            self._check_same_data(head, sent, doing)
             return replace(head, locked_until=stored.locked_until)
         try:
-            if head.size != contents.size:
-                raise StoredDiffersError(doing, f"{head.size} bytes stored, {contents.size} sent")
+            if head.size != sent.size:
+                raise StoredDiffersError(doing, f"{head.size} bytes stored, {sent.size} sent")
             if self._settings.verify is VerifyLevel.FULL:
                 self._context.reporter.report("reading the backup again")
-                again = read_whole(self._store, head, self._context)
-                if again.sha256 != contents.sha256:
+                if read_back(self._store, head, self._context) != sent:
                     raise StoredDiffersError(doing, "its SHA-256 differs from that of the sent data")
         except VerificationError as error:
             self._delete_own_object(stored, "is damaged")
             raise StoredDiffersError(doing, error.why) from error
         return stored
 
-    def _check_same_data(self, head: Stored, contents: Contents, doing: str) -> None:
+    def _check_same_data(self, head: Stored, sent: Fingerprint, doing: str) -> None:
         """Read back an object whose ETag changed. Raises ObjectChangedError unless it has the sent data."""
         same = False
-        if head.size == contents.size:
+        if head.size == sent.size:
             self._context.reporter.report("its ETag differs from that of the upload: reading it back")
             with suppress(VerificationError):
-                same = read_whole(self._store, head, self._context).sha256 == contents.sha256
+                same = read_back(self._store, head, self._context) == sent
         if not same:
             raise ObjectChangedError(doing, "another object took its place")
 
@@ -206,7 +205,7 @@ class BackupObject:
                 trust=self._settings.trust,
                 locked_until=stored.locked_until,
                 tool=f"bao-backup {__version__}",
-            )
+            ).of_object(contents)
             receipt = self._compare_and_sign(receipt)
             self._put_receipt_or_delete_backup(receipt, stored)
             head = self._store.head(receipt.key)
@@ -216,6 +215,10 @@ class BackupObject:
                 return receipt
             # Another start replaced the backup after this one checked it. That start may have ended since,
             # and the receipt belongs to the replaced backup. So this start verifies the present object.
+            if receipt.encryption:  # without a key it cannot, and so it stores a new snapshot
+                replaced = StorageError(f"check {head.key}", "another start of this run replaced it")
+                replaced.restartable = True
+                raise replaced
             self._context.reporter.report(f"{head.key} was replaced by another start of this run: reading it")
             stored, contents = head, read_whole(self._store, head, self._context)
 
@@ -237,7 +240,7 @@ class BackupObject:
     def _verify_replacement(self, stored: Stored, receipt: Receipt) -> None:
         """Read the new object, and record that: until then, damage found in the old one counts for it."""
         try:
-            compare(receipt, read_whole(self._store, stored, self._context))
+            compare(receipt, read_back(self._store, stored, self._context))
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
             record_reading(self._store, stored, receipt.sha256, now, self._signing_key)
         except (StorageError, VerificationError) as error:

@@ -12,7 +12,7 @@ from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.evidence import ResealedBackup
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND, BackupName, backup_key, receipt_key
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, BackupName, backup_key, receipt_key, stored_key
 from bao_backup.core.catalog.opened import OpenedRecords
 from bao_backup.core.catalog.receipt import (
     Receipt,
@@ -35,6 +35,7 @@ from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.attestations import attest
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import encrypted
 from bao_backup.flows.transfer.pipeline import Proven, transfer_with_restarts
 from bao_backup.ports import Store
 
@@ -120,23 +121,26 @@ def store_copy(
     prove_copy: Callable[[SnapshotSource], ProvenBackup],
     context: RunContext,
     signing_key: SigningKey | None = None,
+    recipients: tuple[str, ...] = (),
 ) -> Receipt:
     """Store a resealed copy below `prefix`, in its own class, and verify it there.
 
     The receipt is written last, so that a copy that cannot be opened never counts. Such a copy is deleted. A
     statement beside the copy names the original.
     """
-    key = backup_key(prefix, backup.taken, backup.id, BREAK_GLASS_KIND)
+    key = stored_key(
+        backup_key(prefix, backup.taken, backup.id, BREAK_GLASS_KIND), encrypted=bool(recipients)
+    )
     copies: list[ResealedArchive] = []
 
     def read() -> Proven:
         copies.append(make_copy())
-        return _with_contents(copies[-1].chunks)
+        return encrypted(_with_contents(copies[-1].chunks), recipients)
 
     try:
         store.head(key)
     except ObjectNotFoundError:
-        transfer_with_restarts(store, key, read, context)
+        _, contents = transfer_with_restarts(store, key, read, context)
     else:
         hint = "delete that copy and its receipt first, if its keys are lost"
         raise ObjectExistsError(f"write {store.location}/{key}", "this backup was resealed before", hint=hint)
@@ -157,7 +161,7 @@ def store_copy(
     attest(store, AttestationKind.RESEALED, key, proven.contents.sha256, resealed, signing_key)
     receipt = adopted_receipt(
         key,
-        proven.contents,
+        contents if recipients else proven.contents,
         identity_of(namespace, cluster, None),
         Verification(level=VerifyLevel.FULL, time=context.clock.now()),
         tool,

@@ -16,10 +16,11 @@ from bao_backup.blocking import Call
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import find_backups
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.errors.verification import DecryptedDiffersError, VerificationError
 from bao_backup.flows.catalog.damage import damage_inside
 from bao_backup.flows.catalog.find import find_newest
 from bao_backup.flows.catalog.read import read_receipt
@@ -138,7 +139,7 @@ class Targets:
         """Whether an earlier target has a damaged backup of this key, and this one is no stand-in for it."""
         for target in self.answered[: self.answered.index(hit.target)]:
             for backup in target.backups:
-                if backup.key == hit.backup.key and backup.damaged:
+                if plain_key(backup.key) == plain_key(hit.backup.key) and backup.damaged:
                     return hit not in self._stand_ins(Found(target, backup))
         return False
 
@@ -147,14 +148,18 @@ class Targets:
         store, key = broken.target.store, broken.backup.key
         try:
             receipt = read_receipt(store, key)
-            if damage_inside(SnapshotSource(store, store.head(key), self._context, receipt)):
-                return
+            inside = damage_inside(SnapshotSource(store, store.head(key), self._context, receipt))
         except (VerificationError, ObjectNotFoundError):
             return  # nothing says which digest is the right one
+        if inside and inside.reason != DecryptedDiffersError.reason:
+            return
         for target in self.answered:
-            for copy in (each for each in target.backups if each.key == key and each.good):
+            for copy in (
+                each for each in target.backups if plain_key(each.key) == plain_key(key) and each.good
+            ):
                 with suppress(VerificationError, ObjectNotFoundError):
-                    if read_receipt(target.store, key).sha256 == receipt.sha256:
+                    theirs = read_receipt(target.store, copy.key)
+                    if theirs.plain == receipt.plain and not (inside and theirs.stored == receipt.stored):
                         yield Found(target, copy)
 
     def _standing_in(self, copy: Found, broken: Found) -> Found:

@@ -73,10 +73,16 @@ def attest(
 
 
 def record_reading(
-    store: Store, stored: Stored, sha256: str, now: datetime, signing_key: SigningKey | None = None
+    store: Store,
+    stored: Stored,
+    sha256: str,
+    now: datetime,
+    signing_key: SigningKey | None = None,
+    *,
+    decrypted: bool = False,
 ) -> None:
     """Write that every byte of the object was read, and is right. Raises StorageError."""
-    read = ReadBackup(time=now, size=stored.size, tool=f"bao-backup {__version__}")
+    read = ReadBackup(time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}")
     with suppress(ObjectExistsError):  # it was read twice within a second
         attest(store, AttestationKind.VERIFIED, stored.key, sha256, read, signing_key)
 

@@ -11,8 +11,8 @@ from bao_backup.core.catalog.attestation import (
     PublicKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import parse_attestation_key, receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt
+from bao_backup.core.catalog.names import beside, parse_attestation_key, plain_key, receipt_key, stored_key
+from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt, encode_receipt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
@@ -20,7 +20,8 @@ from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     StorageError,
 )
-from bao_backup.core.errors.verification import StoredDiffersError, VerificationError
+from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDiffersError, VerificationError
+from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.catalog.attestations import record_reading
@@ -30,11 +31,12 @@ from bao_backup.flows.catalog.damage import (
     damage_inside,
     record_damage,
     recorded_damage,
+    shares_damage,
     still_bad,
 )
 from bao_backup.flows.catalog.holds.release import was_released
-from bao_backup.flows.catalog.read import DECODING, compare, read_receipt, read_small, read_whole
-from bao_backup.flows.catalog.reading import read_chunks
+from bao_backup.flows.catalog.read import DECODING, compare, read_back, read_receipt, read_small
+from bao_backup.flows.catalog.reading import read_chunks, read_ciphertext
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource
 from bao_backup.flows.catalog.verify import (
@@ -44,6 +46,7 @@ from bao_backup.flows.catalog.verify import (
     verdicts_of,
 )
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import encrypted
 from bao_backup.flows.transfer.pipeline import Limit, Proven, transfer_with_restarts
 from bao_backup.ports import Store
 
@@ -53,12 +56,17 @@ _OF_ONE_STORE = {AttestationKind.VERIFIED, AttestationKind.DAMAGED}
 _NOT_AGAIN = _OF_ONE_STORE | {AttestationKind.SHRUNK}
 
 
+def _by_backup(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
+    """The good copies, by their keys without the suffix for encryption."""
+    return {plain_key(copy.key): copy for copy in copies if copy.proven}
+
+
 def missing_copies(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> tuple[StoredBackup, ...]:
     """The good backups that have no good copy, the newest first."""
-    there = {copy.key for copy in copies if copy.proven}
-    return tuple(backup for backup in backups if backup.good and backup.key not in there)
+    there = _by_backup(copies)
+    return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in there)
 
 
 def changed_since(backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]) -> list[VerifiedBackup]:
@@ -82,16 +90,15 @@ def missing_statements(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> dict[str, tuple[str, ...]]:
     """By the backup's key, the keys of pins and other statements that are newer than its good copy."""
-    there = {copy.key: copy for copy in copies if copy.proven}
+    there = _by_backup(copies)
     late = {
-        backup.key: (
-            *_without(
-                sorted(set(backup.attestations).difference(there[backup.key].attestations)), _NOT_AGAIN
-            ),
-            *sorted(set(backup.unknown).difference(there[backup.key].unknown)),
+        backup.key: tuple(
+            name
+            for name in (*_without(sorted(backup.attestations), _NOT_AGAIN), *sorted(backup.unknown))
+            if beside(copy.key, name) not in (*copy.attestations, *copy.unknown)
         )
         for backup in backups
-        if backup.good and backup.key in there
+        if backup.good and (copy := there.get(plain_key(backup.key)))
     }
     return {key: names for key, names in late.items() if names}
 
@@ -124,6 +131,7 @@ class CopyFlow:
         trusted: with any key here, only a backup that one of them signed is copied.
         limit: of the bandwidth to the other store.
         recorder: records damage of a backup in `source`.
+        recipients: plain backups are encrypted to them. Encrypted ones are always copied byte for byte.
     """
 
     def __init__(
@@ -134,7 +142,9 @@ class CopyFlow:
         trusted: Sequence[PublicKey] = (),
         limit: Limit | None = None,
         recorder: Recorder | None = None,
+        recipients: tuple[str, ...] = (),
     ) -> None:
+        self._recipients = recipients
         self._source = source
         self._copies = copies
         self._context = context
@@ -162,14 +172,17 @@ class CopyFlow:
 
         Yields a verdict only for a backup with a failure.
         """
-        there = {copy.key: copy.attestations for copy in copies}
+        there = _by_backup(copies)
         for key, names in late.items():
             self._context.cancellation.raise_if_cancelled()
+            copy = there.get(plain_key(key))
             try:
                 for name in names:
                     with suppress(ObjectNotFoundError):  # deleted since the LIST
-                        if not was_released(self._source, self._copies, name, there.get(key, ())):
-                            self._copy_statement(name)
+                        if not was_released(
+                            self._source, self._copies, name, copy.attestations if copy else ()
+                        ):
+                            self._copy_statement(name, copy.key if copy else key)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
 
@@ -180,23 +193,26 @@ class CopyFlow:
 
         Wrong bytes concern one store only. Any other damage is in the snapshot, and so in each copy of it.
         """
-        there = {copy.key for copy in copies if copy.proven}
-        for key in (backup.key for backup in backups if backup.damaged and backup.key in there):
+        there = _by_backup(copies)
+        for key in (backup.key for backup in backups if backup.damaged and plain_key(backup.key) in there):
             self._context.cancellation.raise_if_cancelled()
             try:
-                original, copy = (self._open(store, key) for store in (self._source, self._copies))
+                original, copy = (
+                    self._open(self._source, key),
+                    self._open(self._copies, there[plain_key(key)].key),
+                )
                 damaged = damage_inside(original)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
                 continue
-            if damaged and original.receipt == copy.receipt:
+            if damaged and shares_damage(damaged, original.receipt, copy.receipt):
                 yield failed_verdict(key, record_damage(copy, still_bad(copy, damaged), damaged.reason))
 
     def _open(self, store: Store, key: str) -> SnapshotSource:
         return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
 
-    def _copy_statement(self, name: str) -> None:
-        self._write(name, read_small(self._source, name, MAXIMUM_ATTESTATION_SIZE))
+    def _copy_statement(self, name: str, copy: str) -> None:
+        self._write(beside(copy, name), read_small(self._source, name, MAXIMUM_ATTESTATION_SIZE))
 
     def _has_receipt(self, key: str) -> bool:
         """Whether the backup is still there. Retention deletes the receipt first."""
@@ -218,17 +234,56 @@ class CopyFlow:
             receipt = decode_receipt(body, key)
         if self._trusted:
             signer_of(self._source, receipt, self._trusted)
-        there = self._head_of_copy(key)
-        if there is None or not self._confirm(receipt, there):
-            self._context.reporter.report(f"copying {self._source.location}/{key} to {self._copies.location}")
-            transfer_with_restarts(self._copies, key, lambda: self._read(receipt), self._context, self._limit)
-            # The object that it replaced may be recorded as damaged.
-            if there is not None and not self._confirm(receipt, self._copies.head(key)):
-                raise ObjectChangedError(f"copy {key}", "the new copy differs from what was sent")
-        for name in (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown):
-            self._copy_statement(name)
-        self._write(receipt_key(key), body)
+        statements = (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown)
+        if self._recipients and not receipt.encryption:
+            self._encrypt(receipt, statements)
+        else:
+            there = self._head_of_copy(key)
+            if there is None or not self._confirm(receipt, there):
+                self._send(receipt, key, ())
+                # The object that it replaced may be recorded as damaged.
+                if there is not None:
+                    self._confirm_sent(receipt)
+            for name in statements:
+                self._copy_statement(name, key)
+            self._write(receipt_key(key), body)
         return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
+
+    def _send(self, receipt: Receipt, key: str, recipients: tuple[str, ...]) -> tuple[Stored, Contents]:
+        self._context.reporter.report(
+            f"copying {self._source.location}/{receipt.key} to {self._copies.location}"
+        )
+        return transfer_with_restarts(
+            self._copies, key, lambda: encrypted(self._read(receipt), recipients), self._context, self._limit
+        )
+
+    def _confirm_sent(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
+        if not self._confirm(receipt, self._copies.head(receipt.key), *ruled_out):
+            raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from what was sent")
+
+    def _encrypt(self, original: Receipt, statements: Iterable[str]) -> None:
+        """No two encryptions are alike. So an object that is there is replaced, and its receipt with it."""
+        key = stored_key(original.key, encrypted=True)
+        there, earlier = self._head_of_copy(key), self._head_of_copy(receipt_key(key))
+        if earlier is not None:
+            if read_receipt(self._copies, key).before_encryption() != original:
+                raise ObjectExistsError(f"copy {original.key}", "the target has another receipt for it")
+            copy = self._open(self._copies, key) if there else None
+            if copy and (damaged := damage_inside(copy)) and damaged.reason != DecryptedDiffersError.reason:
+                raise still_bad(copy, damaged)
+        sent, contents = self._send(original, key, self._recipients)
+        own = original.of_object(contents)
+        for name in statements:
+            self._copy_statement(name, key)
+        head = self._copies.head(key)
+        if head.etag != sent.etag and read_back(self._copies, head, self._context) != own.stored:
+            raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")
+        if earlier := self._head_of_copy(receipt_key(key)):  # also that of a run beside this one
+            self._copies.replace(earlier, encode_receipt(own))
+        else:
+            self._write(receipt_key(key), encode_receipt(own))
+        if there or earlier:
+            self._confirm_sent(own, DecryptedDiffersError)
 
     def _head_of_copy(self, key: str) -> Stored | None:
         try:
@@ -236,17 +291,17 @@ class CopyFlow:
         except ObjectNotFoundError:
             return None
 
-    def _confirm(self, receipt: Receipt, stored: Stored) -> bool:
+    def _confirm(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
         """Whether the copy has the receipt's bytes, as after a run that was killed before the receipt.
 
         Then a record of wrong bytes there ends. Raises VerificationError if other damage is recorded.
         """
         try:
-            compare(receipt, read_whole(self._copies, stored, self._context))
+            compare(receipt, read_back(self._copies, stored, self._context))
         except (ObjectNotFoundError, VerificationError):
             return False
         copy = SnapshotSource(self._copies, stored, self._context, receipt)
-        if damaged := clear_damage(copy, *WRONG_BYTES):
+        if damaged := clear_damage(copy, *WRONG_BYTES, *ruled_out):
             raise still_bad(copy, damaged)
         if recorded_damage(copy):  # a copy has no right to delete the record
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
@@ -257,6 +312,17 @@ class CopyFlow:
         """Yield the backup's chunks. Only if they equal the receipt does the upload complete."""
         stored = self._source.head(receipt.key)
         source = SnapshotSource(self._source, stored, self._context, receipt, self._recorder)
+        if receipt.encryption:
+            yield from read_ciphertext(source)
+            size, sha256 = receipt.plain
+            yield Contents(
+                size=size,
+                sha256=sha256,
+                meta=receipt.snapshot,
+                members=receipt.members,
+                inventory=receipt.inventory,
+            )
+            return
         reader = ArchiveReader(counted=False)
         yield from read_chunks(source, reader)
         yield reader.finish()

@@ -11,6 +11,7 @@ from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.evidence import DamagedBackup
 from bao_backup.core.catalog.listing import SAME_OBJECT, catalogue
 from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements
+from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
@@ -21,6 +22,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.errors.verification import (
     ArchiveError,
     ArchiveTruncatedError,
+    DecryptedDiffersError,
     StoredDiffersError,
     VerificationError,
 )
@@ -58,7 +60,7 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
         outcome = f"it was recorded as damaged before; {_way_out(source)}"
     except StorageError as refused:
         verify = source.command("verify", key.rpartition("/")[2])
-        command = verify if isinstance(error, WRONG_BYTES) else "this command again"
+        command = verify if type(error) in WRONG_BYTES else "this command again"
         outcome = (
             f"it still counts as good, because the damage could not be recorded ({refused.why}); "
             f"to record it, use credentials that may write, and run {command}"
@@ -84,10 +86,24 @@ def damage_inside(source: SnapshotSource) -> DamagedBackup | None:
     return next((damaged for damaged in records if not _is_for(damaged, WRONG_BYTES)), None)
 
 
+def shares_damage(damaged: DamagedBackup, original: Receipt | None, copy: Receipt | None) -> bool:
+    """Whether such damage of a backup is in its copy, too. A wrong encryption is only in the same bytes."""
+    if original is None or copy is None:
+        return False
+    if _is_for(damaged, [DecryptedDiffersError]):
+        return original.stored == copy.stored
+    return original.before_encryption() == copy.before_encryption()
+
+
 def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationError:
     """The error for a backup with whole bytes, in which `prove` or a drill found damage."""
     why = f"its snapshot was found bad on {damaged.found:%Y-%m-%d} ({damaged.reason}), despite its checksums"
-    hint = "do not rely on this backup; it counts again when the prove or drill that failed passes here"
+    check = (
+        "verify --identity"
+        if damaged.reason == DecryptedDiffersError.reason
+        else "the prove or drill that failed"
+    )
+    hint = f"do not rely on this backup; it counts again when {check} passes here"
     return VerificationError(f"check {source.name}", why, hint=f"{hint}; {_way_out(source)}")
 
 
@@ -115,7 +131,7 @@ def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) ->
         except StorageDeniedError:
             # For a replaced object, the caller's statement `verified` ends the record, too.
             replaced = source.stored.modified - name.moment >= SAME_OBJECT
-            if not (replaced and damaged and _is_for(damaged, WRONG_BYTES)):
+            if not (replaced and damaged and _is_for(damaged, (*WRONG_BYTES, DecryptedDiffersError))):
                 raise
     return stays
 

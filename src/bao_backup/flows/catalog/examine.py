@@ -164,7 +164,7 @@ class Examiner:
         if name.moment > self._now:
             raise VerificationError(f"read {attestation_key(*name)}", "its time is in the future")
         finding, sha256 = self._read(name)
-        if receipt is not None and sha256 != receipt.sha256:
+        if receipt is not None and sha256 not in {receipt.sha256, receipt.plain.sha256}:
             raise VerificationError(f"read {attestation_key(*name)}", "it is about other bytes")
         return finding
 

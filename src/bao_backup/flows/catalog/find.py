@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.catalog.others import is_backup_key, possible_keys
 from bao_backup.core.catalog.selection import candidates, describe_newer, find_backups, good_backups
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -79,7 +79,7 @@ def complete_key(
     if is_backup_key(key):
         return key
     text = name if folder == prefix else key
-    if folder == prefix and not name.endswith(SNAPSHOT_SUFFIX):
+    if folder == prefix and not name.endswith(BACKUP_SUFFIXES):
         return find_readable(
             store, prefix, catalogue(store.list(prefix), prefix), text, trusted, reporter
         ).key

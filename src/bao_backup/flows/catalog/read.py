@@ -3,17 +3,25 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from threading import Lock
 from typing import Protocol
 
-from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt
+from bao_backup.core.catalog.names import is_encrypted, receipt_key
+from bao_backup.core.catalog.others import is_backup_key
+from bao_backup.core.catalog.receipt import (
+    MAXIMUM_RECEIPT_SIZE,
+    Fingerprint,
+    Receipt,
+    decode_receipt,
+    stored_as,
+)
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt
 
 #: Held while JSON from a store is decoded, since several threads may read at once. msgspec prepares a type
 #: when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with 0.22.0).
@@ -58,18 +66,38 @@ def read_small(store: Readable, key: str, longest: int) -> bytes:
     return bytes(body)
 
 
-def fed_chunks(
-    store: Readable, stored: Stored, context: RunContext, reader: ArchiveReader, piece: int = 0
-) -> Iterator[bytes]:
-    """Yield each chunk after `reader` has taken it, in pieces of at most `piece` bytes unless that is 0."""
+def stored_chunks(store: Readable, stored: Stored, context: RunContext) -> Iterator[bytes]:
+    """Yield the object's bytes, and report the progress."""
+    size = 0
     for chunk in store.get(stored.key, etag=stored.etag):
         context.cancellation.raise_if_cancelled()
+        yield chunk
+        size += len(chunk)
+        context.reporter.progress(size, stored.size)
+
+
+def needs_identity(store: Readable, key: str, identities: Sequence[object]) -> bool:
+    """Whether the object is encrypted. Files and other tools' objects are read only for an identity."""
+    if store.location and is_backup_key(key):
+        return is_encrypted(key)
+    return bool(identities) and read_small(store, key, len(AGE_MAGIC)).startswith(AGE_MAGIC)
+
+
+def snapshot_chunks(store: Readable, stored: Stored, identities: Sequence[object]) -> Iterator[bytes]:
+    """The bytes of a snapshot, decrypted if necessary, and not verified. Raises as `get` and `decrypt`."""
+    decrypts = needs_identity(store, stored.key, identities)
+    chunks = store.get(stored.key, etag=stored.etag)
+    return decrypt(chunks, identities, stored.key) if decrypts else chunks
+
+
+def fed_chunks(chunks: Iterable[bytes], reader: ArchiveReader, piece: int = 0) -> Iterator[bytes]:
+    """Yield each chunk after `reader` has taken it, in pieces of at most `piece` bytes unless that is 0."""
+    for chunk in chunks:
         step = piece or len(chunk) or 1
         for start in range(0, len(chunk), step):
             part = chunk[start : start + step]
             reader.feed(part)
             yield part
-        context.reporter.progress(reader.size, stored.size)
 
 
 def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents:
@@ -79,14 +107,23 @@ def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents
     """
     reader = ArchiveReader()
     try:
-        deque(fed_chunks(store, stored, context, reader), maxlen=0)
+        deque(fed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
         return reader.finish()
     except ArchiveError as error:
         raise type(error)(f"prove {store.location}/{stored.key}", error.why, hint="run it again") from error
 
 
-def compare(receipt: Receipt, contents: Contents) -> None:
-    """Raise StoredDiffersError if the contents differ from the receipt."""
+def read_back(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
+    """As `read_whole`, for a plain or an encrypted backup. It needs no key."""
+    if not is_encrypted(stored.key):
+        return stored_as(read_whole(store, stored, context))
+    tally = Tally()
+    deque(tally.count(stored_chunks(store, stored, context)), maxlen=0)
+    return tally.fingerprint
+
+
+def compare(receipt: Receipt, contents: Contents | Fingerprint) -> None:
+    """Raise StoredDiffersError if the object differs from the receipt."""
     doing = f"compare {receipt.key} with its receipt"
     if contents.size != receipt.size:
         raise StoredDiffersError(doing, f"{contents.size} bytes, the receipt says {receipt.size}")

@@ -1,25 +1,41 @@
 """The one way to read a stored backup: every chunk is verified, and damage is confirmed and recorded.
 
 A failure is the backup's fault only if a second reading returns the same bytes. Otherwise nothing is known.
+An encrypted backup is decrypted here, with the identities of the context.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
 
+from bao_backup.core.catalog.receipt import Fingerprint
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import NotASnapshotError, SnapshotPackedError
+from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import ObjectChangedError, ReadingsDifferError, StorageError
-from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError, StoredDiffersError
+from bao_backup.core.errors.verification import (
+    ArchiveError,
+    ArchiveTruncatedError,
+    DecryptedDiffersError,
+    StoredDiffersError,
+)
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, ArchiveReader
 from bao_backup.core.snapshot.wrapping import HEAD_SIZE, find_wrapping, unpack_command, unpacked_name
 from bao_backup.flows.catalog.damage import record_damage
-from bao_backup.flows.catalog.read import compare, fed_chunks, read_receipt, read_small
+from bao_backup.flows.catalog.read import (
+    compare,
+    fed_chunks,
+    needs_identity,
+    read_receipt,
+    read_small,
+    stored_chunks,
+)
 from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.transfer.age import Tally, decrypt
 
 _OF_STORES = "do not restore from it; take another backup, and find out who else writes to the store"
 _OF_FILES = "do not restore from it; use a complete file from bao-backup download or from the server"
@@ -37,11 +53,14 @@ def read_chunks(
 
     Raises:
         ArchiveError, StoredDiffersError: the snapshot is bad. A backup with a receipt is recorded as damaged.
-        StorageError, NotASnapshotError: it was not checked.
+        StorageError, NotASnapshotError, IdentityError: it was not checked.
     """
     reader = reader or ArchiveReader(counted=False)
+    if needs_identity(source.store, source.stored.key, source.context.identities):
+        yield from _read_decrypted(source, reader, piece)
+        return
     try:
-        yield from fed_chunks(source.store, source.stored, source.context, reader, piece)
+        yield from fed_chunks(stored_chunks(source.store, source.stored, source.context), reader, piece)
         contents = reader.finish()
         if source.receipt is not None:
             compare(source.receipt, contents)
@@ -54,6 +73,29 @@ def read_contents(source: SnapshotSource, reader: ArchiveReader | None = None) -
     reader = reader or ArchiveReader()
     deque(read_chunks(source, reader), maxlen=0)
     return reader.finish()
+
+
+def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
+    """Yield an encrypted backup as it is stored. Only a normal end means that it equals its receipt.
+
+    It needs no key. Raises as `read_chunks`.
+    """
+    if source.receipt is None:
+        raise _no_identity(source, "it is encrypted, and has no receipt to compare it with")
+    first = Tally()
+    yield from first.count(stored_chunks(source.store, source.stored, source.context))
+    try:
+        compare(source.receipt, first.fingerprint)
+    except StoredDiffersError as error:
+        raise _verdict_of_encrypted(source, first, error) from error
+
+
+def check_backup(source: SnapshotSource) -> Contents | None:
+    """Verify a backup as far as the identities allow. None: it was not decrypted. Raises as `read_chunks`."""
+    if source.context.identities or not needs_identity(source.store, source.stored.key, ()):
+        return read_contents(source)
+    deque(read_ciphertext(source), maxlen=0)
+    return None
 
 
 def verify_listed(source: SnapshotSource) -> None:
@@ -86,6 +128,96 @@ def unknown_format(source: SnapshotSource, error: BaoBackupError) -> NotASnapsho
     return NotASnapshotError(f"read {source.name}", why, hint="a newer bao-backup may know the format")
 
 
+def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
+    if not source.context.identities:
+        raise _no_identity(source, "it is encrypted, and no identity is given")
+    first, receipt = Tally(), source.receipt
+    stored = first.count(stored_chunks(source.store, source.stored, source.context))
+    try:
+        with closing(decrypt(stored, source.context.identities, source.name)) as chunks:
+            yield from fed_chunks(chunks, reader, piece)
+        contents = reader.finish()
+        if receipt is not None:
+            compare(receipt, first.fingerprint)
+            compare(receipt.before_encryption(), contents)
+    except (ArchiveError, StoredDiffersError, IdentityError) as error:
+        raise _verdict_of_encrypted(source, first, error) from error
+
+
+def _no_identity(source: SnapshotSource, why: str) -> IdentityError:
+    recipients = source.receipt.recipients if source.receipt else ()
+    # An RSA key has some hundred characters, and its end tells it from others.
+    names = ", ".join(each if len(each) < 100 else f"{each[:8]}...{each[-24:]}" for each in recipients)
+    whom = f"; its recipients are {names}" if names else ""
+    return IdentityError(f"read {source.name}", f"not checked: {why}{whom}")
+
+
+def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackupError) -> BaoBackupError:
+    """As `_verdict`. A wrong bit in the header looks like a wrong identity, so that is read again, too."""
+    doing, receipt, context = f"read {source.name}", source.receipt, source.context
+    stored, plain, again = Tally(), Tally(), _Beginning(first)
+    chunks = again.watch(stored.count(stored_chunks(source.store, source.stored, context)))
+    try:
+        context.reporter.report(f"{error.why}: reading it a second time, to confirm that")
+        if context.identities:
+            with suppress(ArchiveError, IdentityError):
+                deque(plain.count(decrypt(chunks, context.identities, source.name)), maxlen=0)
+        deque(chunks, maxlen=0)
+        if receipt is not None and read_receipt(source.store, source.stored.key) != receipt:
+            return ObjectChangedError(doing, "its receipt was replaced meanwhile")
+    except StorageError as failure:
+        return _unconfirmed(doing, error, failure)
+    if stored.size != source.stored.size or not again.same or (first.ended and first.size != stored.size):
+        return _unconfirmed(doing, error)
+    return _confirmed(source, error, stored.fingerprint, plain.fingerprint if plain.ended else None)
+
+
+def _confirmed(
+    source: SnapshotSource, error: BaoBackupError, stored: Fingerprint, plain: Fingerprint | None
+) -> BaoBackupError:
+    """The verdict on an encrypted object that was read twice. `plain`: what it decrypts to, if it does."""
+    receipt = source.receipt
+    if receipt is not None:
+        try:
+            compare(receipt, stored)
+        except StoredDiffersError as wrong:
+            return record_damage(source, StoredDiffersError(wrong.doing, wrong.why, hint=_OF_STORES))
+    if isinstance(error, IdentityError):
+        return _no_identity(source, "no given identity decrypts it")
+    if receipt is None:
+        return ArchiveError(f"prove {source.name}", error.why, hint=_OF_FILES, details=error.details)
+    if plain == receipt.plain:
+        return unknown_format(source, error)
+    why = f"it does not decrypt to the snapshot in its receipt: {error.why}"
+    return record_damage(source, DecryptedDiffersError(f"prove {source.name}", why, hint=_OF_STORES))
+
+
+class _Beginning:
+    """Finds out whether a second reading begins with the bytes of the first."""
+
+    def __init__(self, first: ArchiveReader | Tally) -> None:
+        self._first, self._digest = first, hashlib.sha256()
+
+    def watch(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        left = self._first.size
+        for chunk in chunks:
+            self._digest.update(chunk[: max(left, 0)])
+            left -= len(chunk)
+            yield chunk
+
+    @property
+    def same(self) -> bool:
+        return self._digest.hexdigest() == self._first.sha256
+
+
+def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None = None) -> StorageError:
+    why = f"not checked: one reading failed ({error.why}), and"
+    if failure is None:
+        return ReadingsDifferError(doing, f"{why} a second one did not confirm that")
+    why = f"{why} the second was impossible: {failure.why}"
+    return type(failure)(doing, why, hint=failure.hint, details=failure.details)
+
+
 def _verdict(
     source: SnapshotSource, first: ArchiveReader, error: ArchiveError | StoredDiffersError
 ) -> BaoBackupError:
@@ -99,12 +231,10 @@ def _verdict(
         if source.receipt is not None and read_receipt(source.store, source.stored.key) != source.receipt:
             return ObjectChangedError(doing, "its receipt was replaced meanwhile")
     except StorageError as failure:
-        why = f"not checked: one reading failed ({error.why}), and the second was impossible: {failure.why}"
-        return type(failure)(doing, why, hint=failure.hint, details=failure.details)
+        return _unconfirmed(doing, error, failure)
     # A first reading that only ended early has the same beginning as a whole second one.
     if not same or (whole and isinstance(error, ArchiveTruncatedError | StoredDiffersError)):
-        why = f"not checked: one reading failed ({error.why}), and a second one did not confirm that"
-        return ReadingsDifferError(doing, why)
+        return _unconfirmed(doing, error)
     if whole:
         return unknown_format(source, error)
     hint = _OF_STORES if source.store.location else _OF_FILES
@@ -136,21 +266,14 @@ def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupErr
 
 def _read_again(source: SnapshotSource, first: ArchiveReader) -> tuple[bool, bool]:
     """Whether the whole object arrives and begins with the bytes of `first`, and whether it is whole."""
-    stored, context = source.stored, source.context
-    reader, digest, size = ArchiveReader(counted=False), hashlib.sha256(), 0
-    of_all = hashlib.sha256()
-    for chunk in source.store.get(stored.key, etag=stored.etag):
-        context.cancellation.raise_if_cancelled()
-        digest.update(chunk[: max(first.size - size, 0)])
-        of_all.update(chunk)
-        size += len(chunk)
+    reader, stored, again = ArchiveReader(counted=False), Tally(), _Beginning(first)
+    for chunk in again.watch(stored.count(stored_chunks(source.store, source.stored, source.context))):
         if source.receipt is None:
             with suppress(ArchiveError):  # `finish` raises it again
                 reader.feed(chunk)
-        context.reporter.progress(size, stored.size)
-    same = size == stored.size and digest.hexdigest() == first.sha256
+    same = stored.size == source.stored.size and again.same
     if source.receipt is not None:  # a newer version may have verified a format that this one refuses
-        return same, (size, of_all.hexdigest()) == (source.receipt.size, source.receipt.sha256)
+        return same, stored.fingerprint == source.receipt.stored
     try:
         reader.finish()
     except ArchiveError:

@@ -43,8 +43,9 @@ def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[Publi
 
     If retention did not delete a backup that is gone, somebody else did. Raises as `_signed`.
     """
-    previous = _signed(store, receipt, trusted).predicate.previous
-    if previous is None:
+    signed = _signed(store, receipt, trusted).predicate
+    previous = signed.previous
+    if previous is None or signed.receipt != receipt:  # the chain is that of the original's target
         return ""
     try:
         body = read_small(store, receipt_key(previous.key), MAXIMUM_RECEIPT_SIZE)
@@ -69,7 +70,9 @@ def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> 
         raise UntrustedBackupError(doing, "it is not signed") from None
     except VerificationError as error:
         raise UntrustedBackupError(doing, error.why) from error
-    if statement.predicate.receipt != receipt or statement.sha256 != receipt.sha256:
+    # A copy that encrypts has its original's signature. The reader compares what it decrypts with that.
+    signed = statement.predicate.receipt
+    if signed not in (receipt, receipt.before_encryption()) or statement.sha256 != signed.sha256:
         raise UntrustedBackupError(doing, "the receipt is not the one that was signed")
     return statement
 

@@ -10,12 +10,15 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from enum import StrEnum
 
+from msgspec.structs import asdict
+
 from bao_backup import __version__
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.names import named_statements, receipt_key
+from bao_backup.core.catalog.names import is_encrypted, named_statements, receipt_key
 from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.catalog.receipt import (
+    EncryptedContents,
     Receipt,
     Verification,
     adopted_receipt,
@@ -25,13 +28,14 @@ from bao_backup.core.catalog.receipt import (
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.storage import ObjectExistsError, StorageError
+from bao_backup.core.errors.verification import DecryptedDiffersError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.attestations import record_reading
 from bao_backup.flows.catalog.damage import WRONG_BYTES, clear_damage, still_bad
-from bao_backup.flows.catalog.read import compare, read_receipt
-from bao_backup.flows.catalog.reading import read_contents
+from bao_backup.flows.catalog.read import compare, read_back, read_receipt
+from bao_backup.flows.catalog.reading import check_backup
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
@@ -121,8 +125,8 @@ class VerifyFlow:
         head = store.head(key)
         receipt = find_receipt(store, key)
         source = SnapshotSource(store, head, self._context, receipt, self._recorder)
-        contents = read_contents(source)
-        if not is_backup_key(key):
+        contents = check_backup(source)
+        if contents is not None and not is_backup_key(key):
             note = "whole; another tool stored it, so it gets no receipt, and does not count as a backup"
             return VerifiedBackup(
                 key=key,
@@ -131,34 +135,42 @@ class VerifyFlow:
                 sha256=contents.sha256,
                 message=note,
             )
-        if receipt is None:
-            source = replace(source, receipt=self._adopt(key, contents))
-        if damaged and (stays := clear_damage(source, *WRONG_BYTES)):
+        if contents is not None and receipt is None:
+            source = replace(source, receipt=self._adopt(head, contents))
+        assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
+        decrypted = contents is not None and is_encrypted(key)
+        ruled_out = (*WRONG_BYTES, DecryptedDiffersError) if decrypted else WRONG_BYTES
+        if damaged and (stays := clear_damage(source, *ruled_out)):
             raise still_bad(source, stays)
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
-            size=contents.size,
-            sha256=contents.sha256,
-            message=self._record(head, contents),
+            size=source.receipt.size,
+            sha256=source.receipt.sha256,
+            message=self._record(head, source.receipt.sha256, decrypted=decrypted),
         )
 
-    def _record(self, stored: Stored, contents: Contents) -> str:
+    def _record(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
         """Write when the backup was read. Returns why that failed; empty if it did not."""
         try:
-            record_reading(self._store, stored, contents.sha256, self._context.clock.now(), self._signing_key)
+            now = self._context.clock.now()
+            record_reading(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
         except StorageError as error:
             return f"whole, but the time of this reading was not written: {error.why}"
         return ""
 
-    def _adopt(self, key: str, contents: Contents) -> Receipt:
+    def _adopt(self, stored: Stored, contents: Contents) -> Receipt:
+        key = stored.key
+        if is_encrypted(key):  # an age file does not name its recipients
+            read = read_back(self._store, stored, self._context)
+            contents = EncryptedContents(**asdict(contents), stored=read, recipients=())
         proven = Verification(level=VerifyLevel.FULL, time=self._context.clock.now())
         cluster = identity_of(self._namespace, self._name, None)
         receipt = adopted_receipt(key, contents, cluster, proven, _TOOL)
         try:
             self._store.create(receipt_key(key), encode_receipt(receipt))
         except ObjectExistsError:
-            compare(read_receipt(self._store, key), contents)
+            compare(read_receipt(self._store, key), receipt.stored)
         return receipt
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing
 from typing import NamedTuple
 
@@ -15,7 +15,7 @@ from bao_backup.core.snapshot.record_comparison import RecordComparison, compare
 from bao_backup.core.snapshot.records import read_records
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.read import Readable
+from bao_backup.flows.catalog.read import Readable, snapshot_chunks
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.handover import ahead
 from bao_backup.ports import Bao
@@ -30,15 +30,17 @@ class StoredSnapshot:
     Args:
         store: where it is.
         stored: the object. Reading fails if it was replaced.
+        identities: decrypt it, if it is encrypted.
     """
 
-    def __init__(self, store: Readable, stored: Stored) -> None:
+    def __init__(self, store: Readable, stored: Stored, identities: Sequence[object] = ()) -> None:
         self._store = store
+        self._identities = identities
         self._stored = stored
 
     def chunks(self) -> Iterator[bytes]:
-        """Its bytes. Raises StorageError."""
-        return self._store.get(self._stored.key, etag=self._stored.etag)
+        """Its bytes. Raises StorageError, and as `decrypt`."""
+        return snapshot_chunks(self._store, self._stored, self._identities)
 
 
 def compare_with_server(

@@ -11,6 +11,7 @@ from functools import partial
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND
+from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError
 from bao_backup.core.errors.storage import StorageError
@@ -81,14 +82,17 @@ def find_out(
     do not show the origin, and errors of reading.
     """
     stored, location = BackupSource(settings, source, context, trusted=trusted).find()
-    backup = StoredSnapshot(source, stored)
+    backup = StoredSnapshot(source, stored, context.identities)
     before, until = None, context.clock.now()
     if former and safety is not None and settings.safety is not None:
         former = complete_key(safety, settings.safety.prefix, former, (), context.reporter)
         kept = safety.head(former)
-        before, until = StoredSnapshot(safety, kept), time_of(safety, former, kept.modified)
+        before, until = (
+            StoredSnapshot(safety, kept, context.identities),
+            time_of(safety, former, kept.modified),
+        )
     server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
-    neighbours = Neighbours(source, stored.key, former, until)
+    neighbours = Neighbours(source, stored.key, former, until, context.identities)
 
     def compare() -> tuple[Leader, RecordComparison, Rival | None]:
         leader = server.find_leader()
@@ -146,9 +150,9 @@ def _find_undone(
             backups = catalogue(store.list(prefix), prefix)
             newest = next((each for each in backups if each.kind == PRE_RESTORE_KIND), None)
             if newest is not None and newest.key != key:
-                before = StoredSnapshot(store, store.head(newest.key))
+                before = StoredSnapshot(store, store.head(newest.key), context.identities)
         return compare_stored(before, backup, context.cancellation) if before else None
-    except (StorageError, VerificationError) as error:
+    except (StorageError, VerificationError, IdentityError) as error:
         context.reporter.report(f"the safety backup cannot be read: {error.doing}: {error.why}")
         return None
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import parse_key
+from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.restore.neighbours import MOST_NEIGHBOURS, Likeness, likeness, neighbours_of
@@ -32,13 +33,17 @@ class Neighbours:
         key: of the restored backup.
         former: the key of the safety backup, which is compared anyway. May be empty.
         until: the time of the restore. A later backup has the writes of clients since, and is left out.
+        identities: decrypt the encrypted ones.
 
     Attributes:
         warnings: which neighbours the last search could not compare.
     """
 
-    def __init__(self, store: Readable, key: str, former: str, until: datetime) -> None:
+    def __init__(
+        self, store: Readable, key: str, former: str, until: datetime, identities: Sequence[object] = ()
+    ) -> None:
         self._store = store
+        self._identities = identities
         self._key = key
         self._former = former
         self._until = until
@@ -54,8 +59,10 @@ class Neighbours:
         for side in self._sides():
             for backup in self._candidates(side):
                 try:
-                    comparison = compare(StoredSnapshot(self._store, self._store.head(backup.key)))
-                except (StorageError, VerificationError) as error:
+                    comparison = compare(
+                        StoredSnapshot(self._store, self._store.head(backup.key), self._identities)
+                    )
+                except (StorageError, VerificationError, IdentityError) as error:
                     self.warnings.append(f"not compared with the backup {backup.key}: {error.why}")
                     continue
                 found = likeness(comparison)

@@ -193,12 +193,14 @@ class RestoreFlow:
         before = self._safety.snapshot()
         longest = self._server.retry_policy.settling(proposal.contents.meta.size)
         now = self._context.clock.now()
-        neighbours = Neighbours(self._backup_store, proposal.stored.key, self.safety_key, now)
+        neighbours = Neighbours(
+            self._backup_store, proposal.stored.key, self.safety_key, now, self._context.identities
+        )
         try:
             submitted = self._submission.submit(proposal, watch_seconds=longest)
         except StoredDiffersError as error:
             raise self._source.explain(error) from error
-        backup = StoredSnapshot(self._backup_store, proposal.stored)
+        backup = StoredSnapshot(self._backup_store, proposal.stored, self._context.identities)
         try:
             found = watch_until_known(
                 f"restore {proposal.location} to {submitted.leader.address}",

@@ -6,8 +6,9 @@ from datetime import datetime
 
 from bao_backup.core.catalog.attestation import SigningKey
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, short_id
+from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, is_encrypted, short_id
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
+from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreUnknownError, SafetyBackupError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
@@ -63,7 +64,15 @@ class SafetyBackup:
         """
         if self._store is None or not self.key:
             return None
-        return StoredSnapshot(self._store, self._store.head(self.key))
+        before = StoredSnapshot(self._store, self._store.head(self.key), self._context.identities)
+        if is_encrypted(self.key):
+            try:
+                next(before.chunks(), None)
+            except IdentityError:
+                why = "no given identity decrypts it, so the server and its standbys are not compared with it"
+                self.warnings += (f"safety backup: {why}",)
+                return None
+        return before
 
     def take(self, proposal: Proposal) -> None:
         """Take it. Raises SafetyBackupError if that fails, InterruptedRunError if the run must end.
@@ -76,7 +85,7 @@ class SafetyBackup:
             raise InternalError("take a safety backup", "there is no store for it")
         self._context.reporter.report(f"backing up the old data to {self.place}")
         flow = BackupFlow(
-            self._run_settings(proposal.stored.key, self._context.clock.now()),
+            self._run_settings(proposal, self._context.clock.now()),
             bao=self._server.bao,
             store=store,
             context=self._context,
@@ -99,23 +108,30 @@ class SafetyBackup:
             raise RestoreUnknownError(f"restore {self._settings.namespace}/{self._settings.name}", why)
         self._context.reporter.report(f"the safety backup is {self.key}")
 
-    def _run_settings(self, source_key: str, now: datetime) -> RunSettings:
+    def _run_settings(self, proposal: Proposal, now: datetime) -> RunSettings:
         """The safety backup as a run of its own."""
         settings = self._settings
         # Each restore by command is a new one, even within the same second.
         moment = settings.accepted or now
         taken = moment.replace(microsecond=0)
         # A document's restore is always the same one, even if "latest" is another backup at a second start.
-        what = "" if settings.accepted is not None else source_key
+        what = "" if settings.accepted is not None else proposal.stored.key
         which = f"{settings.uid}/{settings.restore}/{what}/{moment.isoformat()}"
         digits = short_id(which, taken, 1)
         if settings.safety is None:
             raise InternalError("take a safety backup", "it has no location")
+        target = settings.safety.target
+        if not target.recipients and settings.safety == settings.source and is_encrypted(proposal.stored.key):
+            # A URL does not say that its target encrypts.
+            target = target.encrypting_to(proposal.receipt.recipients if proposal.receipt else ())
+            if not target.recipients:
+                why = "the restored backup is encrypted, and no receipt names its recipients"
+                raise SafetyBackupError("encrypt the safety backup", why, hint="name them with --encrypt-to")
         return RunSettings(
             namespace=settings.namespace,
             name=settings.name,
             bao=settings.bao,
-            target=settings.safety.target,
+            target=target,
             credentials=settings.safety.credentials,
             key=backup_key(settings.safety.prefix, taken, digits, PRE_RESTORE_KIND),
             trigger=Trigger.PRE_RESTORE,

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterator, Sequence
 
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import describe_newer
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import BackupUnexpectedError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -17,6 +18,7 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import (
+    ArchiveError,
     ReceiptVersionError,
     StoredDiffersError,
     UntrustedBackupError,
@@ -39,7 +41,7 @@ from bao_backup.core.values import Value
 from bao_backup.flows.catalog.damage import recorded_damage
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
-from bao_backup.flows.catalog.read import Readable, read_receipt
+from bao_backup.flows.catalog.read import Readable, read_receipt, snapshot_chunks
 from bao_backup.flows.catalog.reading import read_chunks, read_contents
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
@@ -204,7 +206,7 @@ class BackupSource:
         """
         doing = f"read {stored.key} again"
         blocks, size, number, last = Blocks(self._block), 0, 0, b""
-        for chunk in self._source.get(stored.key, etag=stored.etag):
+        for chunk in self._unverified(stored, doing):
             self._context.cancellation.raise_if_cancelled()
             size += len(chunk)
             if size > proven.size:
@@ -228,6 +230,12 @@ class BackupSource:
             yield last
         self.whole = True
         yield rest.content or last
+
+    def _unverified(self, stored: Stored, doing: str) -> Iterator[bytes]:
+        try:
+            yield from snapshot_chunks(self._source, stored, self._context.identities)
+        except (ArchiveError, IdentityError) as error:
+            raise StoredDiffersError(doing, "it does not decrypt as in the first reading") from error
 
     def _resolve(self) -> tuple[str, Receipt | None]:
         """Find the key of the selected backup, and its receipt."""

@@ -50,7 +50,7 @@ def watch_until_known(
     Raises RestoreNotAppliedError, RestoreSealedError; RestoreUnknownError as soon as waiting cannot tell,
     after `longest` seconds, or if the run must end.
     """
-    clock, cancellation, reporter = context
+    clock, cancellation, reporter, _ = context
     begun = clock.monotonic()
     samples: deque[HealthSample] = deque(maxlen=LONGEST_SAMPLES)
     reported = ""

@@ -238,7 +238,7 @@ SAMPLES = [
     "Etc/GMT+5", "America/Port-au-Prince", "168h", "1h30m", "+.5h", "1.5ms2us", "prod", "a.b-c", "jwt",
     "team/jwt/", "/a/b", "/", "https://s3.example.com", "HTTP://[::1]:9000/x/", "https://h:08200",
     "https://h/x?", "http://h#", " https://h", "bao.example.com", "https://bao_0:8200/", "ca.crt", "..data",
-    "Bucket_1.x", "/prefix//", "a b/c",
+    "Bucket_1.x", "/prefix//", "a b/c", "ssh-ed25519 AAAA me@desk",
     "sha256:" + "0a" * 32, "raft/default/prod/2026-11-22T02-00-00Z-0123abcd.snap", "0.001us", "0s",
 ]  # fmt: skip
 pieces = st.sampled_from(

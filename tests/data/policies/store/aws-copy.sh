@@ -26,8 +26,8 @@ cat > store-policy.json <<'END'
         "s3:DeleteObject"
       ],
       "Resource": [
-        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.snap.pinned-*.json",
-        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.snap.shrunk-*.json"
+        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.pinned-*.json",
+        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.shrunk-*.json"
       ]
     },
     {

@@ -29,6 +29,7 @@ cat > store-policy.json <<'END'
       ],
       "Resource": [
         "arn:aws:s3:::backups/openbao/prod/*.snap.json",
+        "arn:aws:s3:::backups/openbao/prod/*.snap.age.json",
         "arn:aws:s3:::backups/openbao/prod/.bao-backup-check-*"
       ]
     },

@@ -26,10 +26,11 @@ cat > store-policy.json <<'END'
       ],
       "Resource": [
         "arn:aws:s3:::backups/openbao/prod/*.snap.json",
-        "arn:aws:s3:::backups/openbao/prod/*.snap.verified-*.json",
-        "arn:aws:s3:::backups/openbao/prod/*.snap.damaged-*.json",
-        "arn:aws:s3:::backups/openbao/prod/*.snap.opened-*.json",
-        "arn:aws:s3:::backups/openbao/prod/*.snap.drilled-*.json"
+        "arn:aws:s3:::backups/openbao/prod/*.snap.age.json",
+        "arn:aws:s3:::backups/openbao/prod/*.verified-*.json",
+        "arn:aws:s3:::backups/openbao/prod/*.damaged-*.json",
+        "arn:aws:s3:::backups/openbao/prod/*.opened-*.json",
+        "arn:aws:s3:::backups/openbao/prod/*.drilled-*.json"
       ]
     },
     {
@@ -38,7 +39,7 @@ cat > store-policy.json <<'END'
       "Action": [
         "s3:DeleteObject"
       ],
-      "Resource": "arn:aws:s3:::backups/openbao/prod/*.snap.damaged-*.json"
+      "Resource": "arn:aws:s3:::backups/openbao/prod/*.damaged-*.json"
     },
     {
       "Sid": "List",

@@ -25,7 +25,7 @@ END
 cat > store-write-condition.json <<'END'
 {
   "title": "bao-prune-openbao-prod-write",
-  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/.bao-backup-check-\"))"
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.age.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/.bao-backup-check-\"))"
 }
 END
 gcloud storage buckets add-iam-policy-binding gs://backups --member \

@@ -27,13 +27,13 @@ END
 cat > store-write-condition.json <<'END'
 {
   "title": "bao-verify-openbao-prod-write",
-  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.verified-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.damaged-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.opened-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.drilled-{time}.json\").startsWith(\"2\"))"
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.age.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".verified-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".damaged-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".opened-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".drilled-{time}.json\").startsWith(\"2\"))"
 }
 END
 cat > store-delete-condition.json <<'END'
 {
   "title": "bao-verify-openbao-prod-delete",
-  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".snap.damaged-{time}.json\").startsWith(\"2\"))"
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".damaged-{time}.json\").startsWith(\"2\"))"
 }
 END
 gcloud storage buckets add-iam-policy-binding gs://backups --member \

@@ -21,7 +21,7 @@ from bao_backup.adapters.storage.object_store.object_reading import ObjectReadin
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_after, list_pages
 from bao_backup.adapters.storage.object_store.small_objects import ObjectOptions, SmallObjects, read_etag
 from bao_backup.adapters.storage.object_store.tiers import Exempt, Tiers, with_thaw_command
-from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -273,7 +273,7 @@ class CloudStore:
 
     def delete(self, key: str) -> None:
         """One request, after a look at a backup's lock. Only some stores report a missing object."""
-        if key.endswith(SNAPSHOT_SUFFIX):
+        if key.endswith(BACKUP_SUFFIXES):
             self._place.check_free(self._check(key))
         self._delete(key)
 

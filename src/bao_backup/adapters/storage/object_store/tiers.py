@@ -10,7 +10,7 @@ from typing import Protocol
 from xml.etree import ElementTree as ET
 
 from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX, parse_attestation_key, receipt_key
+from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX, parse_attestation_key, receipt_key, stored_key
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, PINNED
 from bao_backup.core.storage.objects import Stored
@@ -37,11 +37,12 @@ def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> Obj
     Each thaw takes hours, so people should not learn of the objects one after the other.
     """
     keys = {key}
-    before, suffix, _ = key.rpartition(SNAPSHOT_SUFFIX)
+    before, suffix, rest = key.rpartition(SNAPSHOT_SUFFIX)
     if suffix:
+        backup = stored_key(before + suffix, encrypted=rest.startswith(".age"))
         with suppress(StorageError):  # reading by key needs no right to list
-            listed = tiers.list(before + suffix)
-            keys |= {each.key for each in listed if each.archived and _is_needed(each.key, before + suffix)}
+            listed = tiers.list(backup)
+            keys |= {each.key for each in listed if each.archived and _is_needed(each.key, backup)}
     try:
         commands = [shlex.join(command) for each in sorted(keys) if (command := tiers.thaw_command(each))]
     except StorageError:

@@ -20,7 +20,7 @@ from bao_backup.adapters.storage.object_store.delete_many import delete_each
 from bao_backup.adapters.storage.s3.codes import STORE
 from bao_backup.adapters.storage.s3.locks import Locks, refuse_locked
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
-from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.storage.objects import Stored
@@ -58,7 +58,7 @@ class Deletes:
     def delete_exactly(self, stored: Stored) -> None:
         """Source: Amazon S3 User Guide, "How to perform conditional deletes"."""
         key, timeout = stored.key, self._target.request_timeout_seconds
-        if key.endswith(SNAPSHOT_SUFFIX) and (stored.version or self._locks.expected):
+        if key.endswith(BACKUP_SUFFIXES) and (stored.version or self._locks.expected):
             refuse_locked(self._requests.named("delete", key), stored.locked_until)
             self._locks.check_free(key)
         send = partial(self._requests.send, "delete", "DELETE", key, {}, timeout=timeout)

@@ -19,7 +19,7 @@ from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_pages, page_query, read_page
 from bao_backup.adapters.storage.object_store.tiers import retag
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
-from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
 from bao_backup.core.storage.objects import Stored
@@ -87,7 +87,7 @@ class S3Tiers:
                 ask = bool(self._target.endpoint)  # other stores do not list what can be read
             else:
                 ask = storage_class == _TIERING and datetime.now(UTC) - stored.modified >= _TIERING_AFTER
-            if ask and stored.key.endswith(SNAPSHOT_SUFFIX):
+            if ask and stored.key.endswith(BACKUP_SUFFIXES):
                 unclear.append(index)
         if unclear:
             from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415 - most runs start without it

@@ -13,6 +13,7 @@ from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.secret import namespace_option
 from bao_backup.cli.selection.snapshot import Opening, opening_options
 from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line, printable
 from bao_backup.core.recovery.history import ChangeKind, SecretChange, UnopenedBackup
@@ -24,7 +25,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
 from bao_backup.terminal.output import output_option, print_message, terminal_width
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.wiring import identities_in, stopped_by_signals
 
 EPILOG = """\b
 Examples:
@@ -63,7 +64,7 @@ def history_command(
             with reporter.aside():
                 print_message(f"warning: {one_line(warning)}")
 
-        context = RunContext(SystemClock(), stop, reporter)
+        context = RunContext(SystemClock(), stop, reporter, identities_in(opening.backups.identity_files))
         history = find_history(
             selected,
             selection,
@@ -138,4 +139,4 @@ def _print_summary(history: History, *, explains: bool) -> None:
 def _name(key: str) -> str:
     """The backup's name. A terminal has no room for that, and gets its short id."""
     name = key.rpartition("/")[2]
-    return name.removesuffix(".snap")[-8:] if terminal_width() else name
+    return plain_key(name).removesuffix(".snap")[-8:] if terminal_width() else name

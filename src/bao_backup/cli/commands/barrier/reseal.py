@@ -19,7 +19,7 @@ from bao_backup.cli.selection.target import open_target
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import combine
-from bao_backup.core.catalog.names import cluster_prefix, parse_key
+from bao_backup.core.catalog.names import cluster_prefix, is_encrypted, parse_key
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.prove import ProvenBackup
 from bao_backup.flows.barrier.reseal import ResealedArchive, prove_all, reseal, store_copy
@@ -151,6 +151,10 @@ def _store(url: str, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCo
         raise ConfigurationError("reseal a file", why, hint="use --file, or name the backup by its key")
     target = open_target(ClusterSelection(target=url))
     prefix = cluster_prefix(target.path_prefix, copy_location.namespace, copy_location.name)
+    recipients = opened.source.receipt.recipients if opened.source.receipt else ()
+    if is_encrypted(key) and not recipients:
+        why = "the backup is encrypted, and no receipt names the recipients for its copy"
+        raise ConfigurationError("reseal into a target", why, hint="use --file")
     receipt = store_copy(
         target.store,
         prefix,
@@ -159,5 +163,6 @@ def _store(url: str, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCo
         prove_copy,
         opened.source.context,
         copy_location.signing_key,
+        recipients,
     )
     return f"{target.store.location}/{receipt.key}"

@@ -25,7 +25,7 @@ from bao_backup.cli.selection.target import (
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import parse_attestation_key
+from bao_backup.core.catalog.names import parse_attestation_key, plain_key
 from bao_backup.core.catalog.selection import Selection, of_one_slot
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -172,7 +172,9 @@ def _list_across(targets: Targets, settings: RunSettings, selection: Selection, 
     copies: dict[str, dict[str, StoredBackup]] = {}
     for target in targets.answered:
         for backup in target.backups:
-            copies.setdefault(backup.key, {})[target.name] = backup
+            there = copies.setdefault(plain_key(backup.key), {})
+            if backup.good or target.name not in there:
+                there[target.name] = backup
     if selection.latest:
         deciding = {each.name for each in targets.answered if each.decides}
         copies = {key: each for key, each in copies.items() if deciding & each.keys()}
@@ -181,7 +183,7 @@ def _list_across(targets: Targets, settings: RunSettings, selection: Selection, 
     if output == "json":
         entries = [
             msgspec.to_builtins(backup)
-            | {"targets": {name: {"good": each.good} for name, each in copies[backup.key].items()}}
+            | {"targets": {name: {"good": each.good} for name, each in copies[plain_key(backup.key)].items()}}
             for backup in backups
         ]
         listing = _as_json(targets.answered[0].store.location, settings.prefix, backups, entries)
@@ -192,7 +194,7 @@ def _list_across(targets: Targets, settings: RunSettings, selection: Selection, 
             *row[:-1],
             ", ".join(
                 name if each.good else f"{name} ({state_in_words(each, now, signed_only=False)})"
-                for name, each in copies[row[-1]].items()
+                for name, each in copies[plain_key(row[-1])].items()
             ),
             row[-1],
         )

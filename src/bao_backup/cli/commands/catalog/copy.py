@@ -16,6 +16,7 @@ from bao_backup.cli.selection.cluster import (
     secrets_beside,
     selection_options,
 )
+from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients
 from bao_backup.cli.selection.target import SelectedBackups, open_target, select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
@@ -55,6 +56,7 @@ If the first target is lost, all commands work with the secondary one:
     type=click.Path(path_type=Path, file_okay=False),
     help="Folder with the credentials of the secondary target. Default: the environment.",
 )
+@encrypt_option("plain backups on their way to the URL of --into")
 @time_options
 @click.option("--timeout", metavar="DURATION", help="Leave the rest to the next run after this time.")
 @result_option
@@ -83,8 +85,13 @@ def copy_command(
         if into is not None and (":" in into or "/" in into or selected.spec is None):
             check_same_keys(selected, into)
             return CopyOrder(
-                selected, open_target(ClusterSelection(target=into, credentials=into_credentials)), selection
+                selected,
+                open_target(
+                    ClusterSelection(target=into, credentials=into_credentials, recipients=source.recipients)
+                ),
+                selection,
             )
+        refuse_recipients(source)
         if into_credentials is not None:
             hint = "give --into URL, or put the target's Secret into the folder of --secrets"
             raise ConfigurationError("copy backups", "--into-credentials needs --into", hint=hint)

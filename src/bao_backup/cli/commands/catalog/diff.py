@@ -6,6 +6,7 @@ import click
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshots
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
@@ -42,6 +43,7 @@ class _Side(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 @click.command("diff", epilog=EPILOG)
 @selection_options
+@identity_option
 @output_option
 @click.argument("first", metavar="A")
 @click.argument("second", metavar="B")

@@ -14,6 +14,7 @@ from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.commands.catalog.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, server_binary_option
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.snapshot import NamedSnapshot
 from bao_backup.cli.selection.target import select_backups
@@ -24,7 +25,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.output import output_option, print_result, quiet_option
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.wiring import identities_in, stopped_by_signals
 
 EPILOG = """\b
 Examples:
@@ -37,6 +38,7 @@ If a secondary target has a good copy, repair it with bao-backup copy instead.
 
 @click.command("discard", epilog=EPILOG)
 @selection_options
+@identity_option
 @key_argument
 @reason_option
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
@@ -82,7 +84,7 @@ def discard_command(  # noqa: PLR0913 - one for each option
         gone, trace = discard_backup(
             selected,
             key,
-            RunContext(SystemClock(), stop, reporter),
+            RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files)),
             order_of=lambda found: options.order(
                 NamedSnapshot(found.store, found.stored, selected), reporter
             ),

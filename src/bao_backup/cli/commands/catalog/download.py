@@ -10,13 +10,14 @@ from bao_backup.adapters.new_file import check_new_file, new_file
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.text import size_in_words
 from bao_backup.flows.catalog.download import download, download_unverified
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import output_option, print_result, quiet_option
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.wiring import identities_in, stopped_by_signals
 
 EPILOG = """\b
 Examples:
@@ -31,6 +32,7 @@ Examples:
 
 @click.command("download", epilog=EPILOG)
 @selection_options
+@identity_option
 @key_argument
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--overwrite", is_flag=True, help="Replace FILE if it exists.")
@@ -57,7 +59,7 @@ def download_command(
     selected = select_backups(source, key=key)
     key = selected.find_readable(key).key
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
-        context = RunContext(SystemClock(), stop, reporter)
+        context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
         with new_file(file, overwrite=overwrite) as (out, _):
             if unverified:
                 size = download_unverified(selected.store, key, out.write, context)

@@ -9,6 +9,7 @@ import click
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.catalogue import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
@@ -30,6 +31,7 @@ Examples:
 
 @click.command("inspect", epilog=EPILOG)
 @selection_options
+@identity_option
 @output_option
 @click.argument("what", metavar="FILE|KEY")
 @click.option(

@@ -77,6 +77,8 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
             ("key", receipt.key),
             ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
             ("sha256", receipt.sha256),
+            *(("encrypted to", each) for each in receipt.recipients),
+            ("decrypted sha256", receipt.plain.sha256 if receipt.encryption else ""),
             ("slot", time_in_words(receipt.slot)),
             ("taken", time_in_words(receipt.taken)),
             ("duration", duration_in_words(took) if took is not None else "-"),

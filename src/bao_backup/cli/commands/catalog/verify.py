@@ -10,6 +10,7 @@ import click
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
@@ -23,6 +24,7 @@ from bao_backup.executor.tasks.verify import VerifyRequest
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table, quiet_option
 from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in
 
 EPILOG = """\b
 Examples:
@@ -38,6 +40,7 @@ _NOT_CHECKED = "Not checked"
 
 @click.command("verify", epilog=EPILOG)
 @selection_options
+@identity_option
 @output_option
 @click.argument("key", required=False)
 @click.option(
@@ -88,7 +91,7 @@ def verify_command(
                 raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
             if everything and not backups and not quiet:
                 print_message(f"no backup matches the selection; the cluster has {len(stored)}")
-        return VerifyRequest(selected, backups)
+        return VerifyRequest(selected, backups, identities_in(source.identity_files))
 
     with reporter_for(quiet=quiet) as reporter:
         collected, ended = run_task(

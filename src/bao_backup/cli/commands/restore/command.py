@@ -14,6 +14,7 @@ from bao_backup.cli.commands.restore.order import JobOrder, RestoreOrder
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.command_line import check_empty, on_command_line
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.server import allow_insecure_option
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
@@ -178,6 +179,8 @@ def _options(command: Any) -> Any:
 
 @click.command("restore", epilog=EPILOG)
 @selection_options
+@identity_option
+@encrypt_option("the safety backup in --target")
 @_options
 @manager_options
 @output_option

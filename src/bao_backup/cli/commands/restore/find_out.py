@@ -27,7 +27,7 @@ from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import print_json, print_message, write_out
 from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals, trusted_keys_of
+from bao_backup.wiring import identities_in, stopped_by_signals, trusted_keys_of
 
 _DOING = "find out whose data a server holds"
 #: Options that only matter for a restore.
@@ -58,7 +58,7 @@ def find_out(
             bao=ports.bao(settings.bao),
             source=there,
             safety=safety,
-            context=RunContext(SystemClock(), stop, reporter),
+            context=RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files)),
             trusted=trusted_keys_of(settings.trusted_keys),
             retry=retry,
         )

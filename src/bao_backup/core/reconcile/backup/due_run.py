@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.names import backup_key, cluster_prefix, run_name, short_id
+from bao_backup.core.catalog.names import backup_key, cluster_prefix, run_name, short_id, stored_key
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.status import Attempt, BackupStatus
@@ -165,7 +165,9 @@ def new_attempt(current: Round, slot: datetime, trigger: Trigger, number: int, t
     digits = short_id(observed.uid + observed.secret, slot, number)
     return Attempt(
         name=run_name(observed.name, slot, number),
-        key=backup_key(prefix, slot, digits, kind_of_trigger(trigger)),
+        key=stored_key(
+            backup_key(prefix, slot, digits, kind_of_trigger(trigger)), encrypted=bool(place.recipients)
+        ),
         slot=slot,
         trigger=trigger,
         number=number,

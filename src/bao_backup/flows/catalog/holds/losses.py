@@ -12,7 +12,7 @@ from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.evidence import ShrunkBackup
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.names import named_statements, plain_key
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.catalog.attestations import attest, read_statement
@@ -43,7 +43,7 @@ def pass_on_marks(
     for backup in shrunk:
         newer = [copy for copy in copies if copy.taken > backup.taken and copy.good]
         older = any(copy.taken < backup.taken for copy in copies)
-        copied = any(copy.key == backup.key for copy in copies)
+        copied = any(plain_key(copy.key) == plain_key(backup.key) for copy in copies)
         if copied or not newer or not older or _is_settled(newer[-1]):
             continue
         heir = newer[-1].key

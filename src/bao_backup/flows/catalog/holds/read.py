@@ -8,6 +8,7 @@ from datetime import datetime
 from hashlib import sha256
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.attestation import MAXIMUM_ATTESTATION_SIZE, AttestationKind, PublicKey
@@ -23,7 +24,14 @@ from bao_backup.core.catalog.holds import (
     Release,
     ReleasedBackup,
 )
-from bao_backup.core.catalog.names import KINDS_BY_NAME, AttestationName, attestation_key, named_statements
+from bao_backup.core.catalog.names import (
+    KINDS_BY_NAME,
+    AttestationName,
+    attestation_key,
+    beside,
+    named_statements,
+    plain_key,
+)
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.flows.catalog.attestations import read_statement
@@ -108,8 +116,9 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
 def marks_of(name: AttestationName, released: ReleasedBackup) -> list[EndedMark]:
     """The marks that a release may end: those of its own backup and kind. Anybody may have written it."""
     own = named_statements((mark.key for mark in released.marks), {RELEASES[name.what]})
-    keys = {attestation_key(*each) for each in own if each.backup == name.backup}
-    return [mark for mark in released.marks if mark.key in keys]
+    keys = {attestation_key(*each) for each in own if plain_key(each.backup) == plain_key(name.backup)}
+    # A copy that encrypts takes releases along, unchanged.
+    return [replace(mark, key=beside(name.backup, mark.key)) for mark in released.marks if mark.key in keys]
 
 
 def still_there(store: Readable, marks: Iterable[EndedMark]) -> list[EndedMark]:

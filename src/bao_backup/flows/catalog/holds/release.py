@@ -17,7 +17,13 @@ from bao_backup.core.catalog.attestation import (
 )
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.holds import RELEASES, EndedMark, ReleasedBackup
-from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements
+from bao_backup.core.catalog.names import (
+    AttestationName,
+    attestation_key,
+    beside,
+    named_statements,
+    plain_key,
+)
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
     ObjectExistsError,
@@ -105,42 +111,48 @@ def pass_on_releases(
     The first target may have deleted the backup since. A pin that only the second target has stays. With
     `trusted` keys, one of them must have signed the release. Raises StorageError if the LIST fails.
     """
-    held = {copy.key for copy in copies if copy.shrunk or copy.pinned_until is not None}
+    held = {plain_key(copy.key): copy.key for copy in copies if copy.shrunk or copy.pinned_until is not None}
     if not held:
         return
     listed = source.list(min(held).rpartition("/")[0])
     for name in named_statements([stored.key for stored in listed], RELEASES):
-        if name.backup not in held:
+        if plain_key(name.backup) not in held:
             continue
         context.cancellation.raise_if_cancelled()
         try:
-            if _pass_on(source, second, name, trusted):
+            if _pass_on(source, second, name, held[plain_key(name.backup)], trusted):
                 context.reporter.report(f"{name.backup} is {name.what} in {second.location}, too")
         except (StorageError, VerificationError) as error:
             command = f"bao-backup {_COMMANDS[AttestationKind(name.what)]} {name.backup.rpartition('/')[2]}"
             yield f"{name.backup} is not {name.what} in {second.location}: {error.why}; run `{command}` there"
 
 
-def _pass_on(source: Store, second: Store, name: AttestationName, trusted: Sequence[PublicKey]) -> bool:
+def _pass_on(
+    source: Store, second: Store, name: AttestationName, copy: str, trusted: Sequence[PublicKey]
+) -> bool:
     marks = marks_of(name, read_statement(source, name, ReleasedBackup).predicate)
     in_force = still_there(source, marks)
-    ended = still_there(second, (mark for mark in marks if mark not in in_force))
+    ended = still_there(second, (_beside(copy, mark) for mark in marks if mark not in in_force))
     if not ended:
         return False
     signed = read_statement(source, name, ReleasedBackup, trusted).predicate
     if marks_of(name, signed) != marks:
         raise UntrustedBackupError(f"read {attestation_key(*name)}", "it changed while it was read")
-    _copy(source, second, attestation_key(*name))
+    _copy(source, second, attestation_key(*name), copy)
     for mark in ended:
         second.delete(mark.key)
         with suppress(ObjectNotFoundError):  # else somebody pinned it again, with the same end
-            _copy(source, second, mark.key)
+            _copy(source, second, beside(name.backup, mark.key), copy)
     return True
 
 
-def _copy(source: Store, second: Store, key: str) -> None:
+def _beside(backup: str, mark: EndedMark) -> EndedMark:
+    return replace(mark, key=beside(backup, mark.key))
+
+
+def _copy(source: Store, second: Store, key: str, copy: str) -> None:
     with suppress(ObjectExistsError):
-        second.create(key, read_small(source, key, MAXIMUM_ATTESTATION_SIZE))
+        second.create(beside(copy, key), read_small(source, key, MAXIMUM_ATTESTATION_SIZE))
 
 
 def was_released(source: Readable, second: Readable, key: str, there: Sequence[str]) -> bool:
@@ -148,6 +160,8 @@ def was_released(source: Readable, second: Readable, key: str, there: Sequence[s
     for name in named_statements(there, RELEASES):
         with suppress(VerificationError, ObjectNotFoundError):
             marks = marks_of(name, read_statement(second, name, ReleasedBackup).predicate)
-            if still_there(source, (mark for mark in marks if mark.key == key)):
+            if still_there(
+                source, (replace(mark, key=key) for mark in marks if mark.key == beside(name.backup, key))
+            ):
                 return True
     return False

@@ -1,0 +1,364 @@
+"""Encrypted backups by command: what needs no key, what needs one, and copies."""
+
+import hashlib
+import json
+import shlex
+
+import pytest
+from tests.core.snapshot.archives import GENUINE
+from tests.harness.age import age, person
+
+from bao_backup.core.snapshot.writer import build_archive
+
+pytestmark = pytest.mark.usefixtures("server")
+
+
+@pytest.fixture
+def anna(world):
+    """A recipient."""
+    return person(world.folder / "anna")
+
+
+@pytest.fixture
+def ben(world):
+    """Another one."""
+    return person(world.folder / "ben")
+
+
+def place(world, name, *people):
+    """A folder as a target that encrypts to these people."""
+    (world.folder / name).mkdir(exist_ok=True)
+    encryption = {"encryption": {"recipients": [each.recipient for each in people]}} if people else {}
+    return {"provider": "file", "path": str(world.folder / name), **encryption}
+
+
+def encrypt_to(world, *people, **backup):
+    """Let the primary target encrypt."""
+    world.configure(world.document(target=place(world, "target", *people), **backup))
+
+
+def off_site(world, *people, **backup):
+    """A plain primary target, and a secondary one that encrypts. Returns the options that select that one."""
+    secondary = {"name": "off", "target": place(world, "off", *people)}
+    world.configure(world.document(secondaryTargets=[secondary], **backup))
+    return "--target-name", "off"
+
+
+def take(command):
+    """The key of a new backup."""
+    answer = command("backup", "-o", "json")
+    assert answer.code == 0, answer.err
+    return answer.json["key"]
+
+
+def flip(file, at):
+    """Change one bit."""
+    data = bytearray(file.read_bytes())
+    data[at] ^= 1
+    file.write_bytes(data)
+
+
+def damaged(command, *options):
+    """The keys of the backups that are recorded as damaged."""
+    return [
+        each["key"] for each in command("list", "-o", "json", *options).json["backups"] if each.get("damaged")
+    ]
+
+
+def sha256(data):
+    """The digest in hex."""
+    return hashlib.sha256(data).hexdigest()
+
+
+@pytest.mark.parametrize("kind", ["age", "ed25519", "rsa"])
+def test_age_alone_gives_the_snapshot(command, world, ben, kind):
+    """Each recipient opens it. The receipt has both digests, and no comment of a key."""
+    owner = person(world.folder / "owner", kind)
+    encrypt_to(world, owner, ben, verify="Full")
+    result = command("backup", "-o", "json").json
+    key = result["key"]
+    assert key.endswith(".snap.age")
+    assert world.files() == {key, f"{key}.json"}
+    stored, receipt = (
+        (world.target / key).read_bytes(),
+        json.loads((world.target / f"{key}.json").read_text()),
+    )
+    snapshot = age("-d", "-i", owner.identity, data=stored)
+    assert age("-d", "-i", ben.identity, data=stored) == snapshot
+    assert (receipt["size"], receipt["sha256"], result["sha256"]) == (
+        len(stored),
+        sha256(stored),
+        sha256(snapshot),
+    )
+    assert receipt["encryption"] == {
+        "format": "age",
+        "recipients": [owner.recipient.removesuffix(" me@desk"), ben.recipient],
+        "snapshotSize": len(snapshot),
+        "snapshotSha256": sha256(snapshot),
+    }
+    assert command("download", "latest", "got.snap", *owner.option).code == 0
+    assert (world.folder / "got.snap").read_bytes() == snapshot
+
+
+def test_a_file_of_age_itself_is_read(command, world, anna, ben):
+    """By every command that opens a snapshot."""
+    file, keys = world.folder / "theirs.age", world.folder / "keys"
+    file.write_bytes(age("-r", anna.recipient, data=GENUINE.read_bytes()))
+    keys.write_text(json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"])
+    for words in (
+        ["inspect"],
+        ["prove", "--unseal-keys", "keys"],
+        ["secrets", "list", "--unseal-keys", "keys"],
+    ):
+        assert command(*words, str(file), *anna.option, config=None).code == 0
+        wrong = command(*words, str(file), *ben.option, config=None)
+        assert (wrong.code, "not checked" in wrong.complaint) == (1, True)
+
+
+def test_upkeep_needs_no_key(command, world, anna):
+    """Plain and encrypted backups are one series for retention, pins, scrub and health."""
+    old = world.add(0)
+    encrypt_to(world, anna, retention={"maxCount": 2})
+    pinned = take(command)
+    assert command("pin", pinned[-17:-9], "--reason", "audit").code == 0
+    later = [take(command) for _ in range(3)]
+    assert {each for each in world.files() if not each.endswith(".json")} >= {pinned, later[-1]}
+    assert {each for each in world.files() if each.startswith(old)} == set()
+    assert len(command("list", "-o", "json").json["backups"]) == 3
+    for words in (
+        ["verify", "--all"],
+        ["scrub", "--every-days", "1"],
+        ["health", "--max-age", "1h"],
+        ["show", "latest"],
+        ["report"],
+    ):
+        answer = command(*words)
+        assert answer.code == 0, (words, answer.err)
+    assert anna.recipient in command("show", pinned.removesuffix(".age")).out
+
+
+@pytest.mark.parametrize("at", [3, 40, 120, -1])
+@pytest.mark.parametrize("with_key", [False, True])
+def test_a_wrong_bit_is_found(command, world, anna, at, with_key):
+    """Also in the header, where it looks like a wrong identity."""
+    encrypt_to(world, anna)
+    key = take(command)
+    flip(world.target / key, at)
+    answer = command("verify", "latest", "-o", "json", *(anna.option if with_key else ()))
+    assert (answer.code, "StoredDiffers" in answer.out, damaged(command)) == (6, True, [key])
+    flip(world.target / key, at)
+    assert (command("verify", key).code, damaged(command)) == (0, [])
+
+
+def test_a_damaged_one_is_discarded_without_a_key(command, world, anna):
+    """A good one is not."""
+    encrypt_to(world, anna)
+    bad, good = take(command), take(command)
+    flip(world.target / bad, -1)
+    assert [command("discard", key, "--yes", "--reason", "bad").code for key in (bad, good)] == [0, 1]
+    assert world.files() == {good, f"{good}.json"}
+
+
+@pytest.mark.parametrize(
+    "words", [["download", "latest", "x"], ["inspect", "latest"], ["restore", "--latest", "--yes"]]
+)
+def test_without_the_right_identity_nothing_is_known(command, world, anna, ben, words):
+    """The error names the recipients, and nothing is written."""
+    encrypt_to(world, anna)
+    take(command)
+    before = world.files()
+    for option in ((), ben.option):
+        answer = command(*words, *option)
+        assert answer.code == 1
+        assert "not checked" in answer.complaint
+        assert anna.recipient in answer.complaint
+    assert (world.files(), (world.folder / "x").exists()) == (before, False)
+
+
+def test_older_backups_open_with_their_own_recipients(command, world, anna, ben):
+    """Several identities may be given."""
+    encrypt_to(world, anna)
+    first = take(command)
+    encrypt_to(world, ben)
+    second = take(command)
+    assert [command("verify", key, *anna.option).code for key in (first, second)] == [0, 1]
+    assert command("verify", "--all", *anna.option, *ben.option).code == 0
+
+
+def test_without_its_receipt_only_an_identity_adopts_it(command, world, anna):
+    """Until then it is not checked."""
+    encrypt_to(world, anna)
+    key = take(command)
+    receipt = world.target / f"{key}.json"
+    written = json.loads(receipt.read_text())
+    receipt.unlink()
+    assert (command("verify", key).code, command("verify", key, *anna.option).code) == (1, 0)
+    adopted = json.loads(receipt.read_text())
+    assert (adopted["sha256"], adopted["encryption"]) == (
+        written["sha256"],
+        written["encryption"] | {"recipients": []},
+    )
+
+
+def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, anna):
+    """The way back works as it is printed."""
+    url = ("--target", world.target.as_uri())
+    login = ("--token-file", str(world.folder / "secrets/token/token"))
+    made = command(
+        "backup", *url, *login, "--address", server.address, "--encrypt-to", anna.recipient, config=None
+    )
+    assert made.code == 0, made.err
+    answer = command(
+        "restore", *url, *login, "--to", server.address, "--latest", "--yes", *anna.option, config=None
+    )
+    assert answer.code == 0, answer.err
+    assert len([each for each in world.files() if each.endswith(".snap.age")]) == 2
+    assert [each for each in world.files() if each.endswith(".snap")] == []
+    back = shlex.split(answer.out.splitlines()[-1].removeprefix("the way back: "))
+    assert command(*back[1:], "--yes", *anna.option, config=None).code == 0
+
+
+def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
+    """Its safety backup is encrypted all the same."""
+    key = take(command)
+    encrypt_to(world, anna)
+    answer = command("restore", "--key", key, "--yes")
+    assert (answer.code, "no given identity decrypts it" in answer.err) == (0, True)
+    assert [each[-9:] for each in world.files() if "pre-restore" in each and ".json" not in each] == [
+        ".snap.age"
+    ]
+
+
+def test_private_keys_reach_no_message(command, world, anna):
+    """Wherever somebody puts one by mistake."""
+    private = anna.identity.read_text().split()[-1]
+    (world.folder / "cut").write_text(private[:-1])
+    locked = person(world.folder / "locked", "ed25519", "a passphrase")
+    take(command)
+    answers = [
+        command("inspect", "latest", "--identity", each, "-v")
+        for each in (private, "cut", str(locked.identity))
+    ]
+    answers.append(command("backup", "--target", "file:///x", "--encrypt-to", private, "-v", config=None))
+    encrypt_to(world, anna._replace(recipient=private))
+    answers.append(command("backup", "-v"))
+    assert [each.code for each in answers] == [1] * 5
+    assert not any(private[20:40] in each.err + each.out for each in answers)
+
+
+def test_no_document_stores_plaintext_by_accident(command, world, anna, ben):
+    """Nor does it need a private key to copy."""
+    typo = anna._replace(recipient=anna.recipient[:-1] + ("q" if anna.recipient[-1] != "q" else "p"))
+    for people, backup in (
+        ([anna], {"secondaryTargets": [{"name": "off", "fallback": True, "target": place(world, "off")}]}),
+        ([anna], {"secondaryTargets": [{"name": "off", "target": place(world, "off", ben)}]}),
+        ([anna], {"copy": {"schedule": "@daily", "target": place(world, "off", anna, ben)}}),
+        ([typo], {}),
+    ):
+        encrypt_to(world, *people, **backup)
+        answer = command("backup")
+        assert (answer.code, "target.encryption" in answer.err) == (1, True), answer.err
+    for empty in ({}, {"recipients": []}, {"recipients": None}, {"recipients": [""]}):
+        world.configure(world.document(target=place(world, "target") | {"encryption": empty}))
+        assert command("backup").code == 1
+    world.configure()
+    assert command("backup", "--encrypt-to", anna.recipient).code == 1
+    assert world.files() == set()
+
+
+def test_a_fallback_encrypts(command, world, anna):
+    """To its own recipients."""
+    fallback = {"name": "off", "fallback": True, "target": place(world, "off", anna)}
+    world.configure(world.document(secondaryTargets=[fallback]))
+    world.target.rmdir()
+    assert age("-d", "-i", anna.identity, world.folder / "off" / take(command)).startswith(b"\x1f\x8b")
+
+
+def test_an_encrypted_backup_is_copied_byte_for_byte(command, world, anna):
+    """A damaged one is not."""
+    encrypt_to(world, anna)
+    bad, good = take(command), take(command)
+    flip(world.target / bad, -1)
+    encrypt_to(world, anna, secondaryTargets=[{"name": "off", "target": place(world, "off")}])
+    assert command("copy").code == 6
+    copies = {
+        str(each.relative_to(world.folder / "off")): each.read_bytes()
+        for each in (world.folder / "off").rglob("*.snap*")
+    }
+    assert copies == {name: (world.target / name).read_bytes() for name in (good, f"{good}.json")}
+
+
+def test_a_copy_encrypts_once_and_is_repaired(command, world, anna):
+    """Also after a run that died before the receipt."""
+    there = off_site(world, anna)
+    key = take(command)
+    copy = world.folder / "off" / f"{key}.age"
+    assert "copying" not in command("copy").err
+    (listed,) = command("list", "-o", "json").json["backups"]
+    assert listed["targets"] == {"primary": {"good": True}, "off": {"good": True}}
+    for harm in (lambda: flip(copy, -1), copy.unlink, copy.with_suffix(".age.json").unlink):
+        harm()
+        assert command("verify", "--all", *there).code != 0
+        repaired = command("copy")
+        assert repaired.code == 0, repaired.err
+        assert (damaged(command, *there), command("verify", "--all", *there, *anna.option).code) == ([], 0)
+        assert age("-d", "-i", anna.identity, copy) == (world.target / key).read_bytes()
+    assert not list((world.folder / "off").rglob("*.snap"))
+
+
+def test_pins_reach_an_encrypted_copy_and_end_there(command, world, anna):
+    """A pin that somebody ended in the copy does not come back."""
+    there = off_site(world, anna)
+    first, second = take(command), take(command)
+
+    def pinned():
+        assert command("copy").code == 0
+        listed = command("list", "-o", "json", *there).json["backups"]
+        return {each["key"].removesuffix(".age") for each in listed if each.get("pinnedUntil")}
+
+    for key in (first, second):
+        assert command("pin", key, "--reason", "audit", "--target-name", "primary").code == 0
+    assert pinned() == {first, second}
+    assert command("unpin", first, "--reason", "done", "--target-name", "primary").code == 0
+    assert command("unpin", second, "--reason", "done", *there).code == 0
+    assert pinned() == set()
+    assert "done" in command("show", first, *there).out
+
+
+def test_an_encrypted_copy_stands_in(command, world, anna):
+    """For a damaged backup with the same snapshot digest."""
+    off_site(world, anna)
+    key = take(command)
+    whole = (world.target / key).read_bytes()
+    flip(world.target / key, -1)
+    assert command("verify", key, "--target-name", "primary").code == 6
+    assert command("download", "latest", "got", *anna.option).code == 0
+    assert (world.folder / "got").read_bytes() == whole
+    assert command("restore", "--key", key, "--yes", *anna.option).code == 0
+
+
+def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna):
+    """Anybody can encrypt to a public key, and adjust the receipt's outer digest."""
+    secret = world.folder / "secrets" / "signing"
+    secret.mkdir()
+    assert command("key", "generate", str(secret / "signing"), config=None).code == 0
+    trusted = [{"publicKey": (secret / "signing.pub").read_text().splitlines()[1]}]
+    there = off_site(world, anna, signing={"secretRef": {"name": "signing"}}, trustedKeys=trusted)
+    key = f"{take(command)}.age"
+    assert command("download", "latest", "good", *there, *anna.option).code == 0
+    file = world.folder / "off" / f"{key}.json"
+    other = b"".join(build_archive([(b"core/lock", b"x")], index=1, term=1))
+    forged, receipt = age("-r", anna.recipient, data=other), json.loads(file.read_text())
+    (world.folder / "off" / key).write_bytes(forged)
+    receipt |= {"size": len(forged), "sha256": sha256(forged)}
+    inside = receipt["encryption"] | {"snapshotSize": len(other), "snapshotSha256": sha256(other)}
+    file.write_text(json.dumps(receipt | {"encryption": inside}))
+    assert (
+        "not the one that was signed"
+        in command("restore", "--key", key, "--yes", *there, *anna.option).complaint
+    )
+    file.write_text(json.dumps(receipt))
+    answer = command("restore", "--latest", "--yes", "-o", "json", *there, *anna.option)
+    assert (answer.code, answer.json["reason"]) == (6, "DecryptedDiffers")
+    assert (command("verify", key, *there).code, damaged(command, *there)) == (6, [key])
+    assert (command("copy").code, command("verify", key, *there, *anna.option).code) == (0, 0)

@@ -1,0 +1,74 @@
+"""Streams in the age format, against Debian's `age`."""
+
+import random
+import threading
+from itertools import repeat
+
+import pytest
+from tests.harness.age import age, person
+
+from bao_backup.core.errors.keys import IdentityError
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.flows.transfer.age import AGE_MAGIC, decrypt, encrypt
+from bao_backup.wiring import identities_in
+
+BLOCK = 64 << 10
+
+
+@pytest.fixture(scope="module")
+def anna(tmp_path_factory):
+    """One person's keys."""
+    return person(tmp_path_factory.mktemp("age") / "anna")
+
+
+def pieces(data, size):
+    """The data in chunks, with empty ones between them."""
+    return [each for start in range(0, len(data), size) for each in (data[start : start + size], b"")]
+
+
+@pytest.mark.parametrize("size", [0, 1, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK])
+@pytest.mark.parametrize("piece", [97, BLOCK + 16, 1 << 20])
+def test_both_directions(anna, size, piece):
+    """At every edge of age's blocks."""
+    data = random.Random(size).randbytes(size)
+    assert (
+        age("-d", "-i", anna.identity, data=b"".join(encrypt(pieces(data, piece), [anna.recipient]))) == data
+    )
+    theirs = age("-r", anna.recipient, data=data)
+    assert b"".join(decrypt(pieces(theirs, piece), identities_in([anna.identity]), "x")) == data
+
+
+@pytest.mark.parametrize("size", [BLOCK, 2 * BLOCK + 5])
+def test_no_changed_file_ends_normally(anna, size):
+    """Cut at any block, lengthened, or with a wrong bit."""
+    whole, identities = age("-r", anna.recipient, data=bytes(size)), identities_in([anna.identity])
+    flipped = [
+        whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :] for at in (*range(0, 200, 7), len(whole) - 1)
+    ]
+    for wrong in (b"", whole[:60], whole[:-1], whole[: -5 - 16], whole + b"x", *flipped):
+        with pytest.raises((ArchiveError, IdentityError)):
+            list(decrypt([wrong[:-1], wrong[-1:]], identities, "x"))
+
+
+def test_a_header_has_a_limit(anna):
+    """Whoever writes to the bucket must not fill the memory."""
+    endless = (AGE_MAGIC + b"-> x\n", *repeat((b"A" * 64 + b"\n") * 8192, 4))
+    with pytest.raises(ArchiveError, match="header"):
+        list(decrypt(endless, identities_in([anna.identity]), "x"))
+
+
+def test_an_error_of_the_source_passes_and_leaves_no_complete_file(anna):
+    """The library would wrap it. No thread stays."""
+    failure, sent = StorageError("read", "it broke"), []
+
+    def source():
+        yield from repeat(bytes(BLOCK), 4)
+        raise failure
+
+    with pytest.raises(StorageError) as raised:
+        sent.extend(encrypt(source(), [anna.recipient]))
+    assert raised.value is failure
+    with pytest.raises(ArchiveError):
+        list(decrypt(sent, identities_in([anna.identity]), "x"))
+    assert "age" not in {each.name for each in threading.enumerate()}

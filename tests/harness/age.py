@@ -1,0 +1,39 @@
+"""Keys and files from Debian's `age` and `ssh-keygen`."""
+
+import subprocess
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.harness import debian
+
+
+class Person(NamedTuple):
+    """The file with a private key, and the public key."""
+
+    identity: Path
+    recipient: str
+
+    @property
+    def option(self):
+        """What a command needs to decrypt."""
+        return "--identity", str(self.identity)
+
+
+def age(*arguments, data=b""):
+    """The output of `age`."""
+    command = [debian.require("age", "age"), *map(str, arguments)]
+    return subprocess.run(command, input=data, capture_output=True, check=True).stdout
+
+
+def person(file, kind="age", passphrase=""):
+    """A new key of `age-keygen`, or an SSH key of this type."""
+    if kind == "age":
+        program = debian.require("age", "age-keygen")
+        subprocess.run([program, "-o", file], capture_output=True, check=True)
+        return Person(file, subprocess.check_output([program, "-y", file], text=True).strip())
+    program = debian.require("openssh-client", "ssh-keygen")
+    size = ("-b", "2048") if kind == "rsa" else ()
+    subprocess.run(
+        [program, "-q", "-t", kind, *size, "-N", passphrase, "-C", "me@desk", "-f", file], check=True
+    )
+    return Person(file, Path(f"{file}.pub").read_text().strip())
