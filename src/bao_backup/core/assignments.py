@@ -10,19 +10,22 @@ from typing import NamedTuple
 
 _NAME = r"[\w.-]+"
 #: An unquoted connection string of Azure goes on after its semicolons.
-_OF_AZURE = r";(?=(?:Account(?:Name|Key)|\w*Endpoint\w*|SharedAccessSignature|UseDevelopmentStorage)=)"
+_FIELD = r"""(?i:Account(?:Name|Key)|[a-z]*Endpoint[a-z]*|SharedAccessSignature)=[^\s'"\\;]*+"""
+_OF_AZURE = rf"(?<![^=]){_FIELD}(?:;\s*{_FIELD})*"
 #: A part of a word in sh. A single & is text here: it stands in SAS tokens and URLs.
-_SH_PART = re.compile(rf"""'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.)|((?!&&)[^\s'"\\;]|{_OF_AZURE})""")
+_SH_PART = re.compile(rf"""'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.)|({_OF_AZURE}|(?!&&)[^\s'"\\;])""")
 _SH = re.compile(
     rf"(?:export\s+(?:\w+\s+)*)?(?P<name>{_NAME})=(?P<word>(?:{_SH_PART.pattern})*)(?:\s*(?:;|&&)\s*|\s+|$)"
     r"|export(?:\s+\w+\b(?!=))+\s*(?:;\s*|$|(?=#))"
 )
+#: sh would read these, but not as they are meant: JSON with bare quotes, and a blank before a value with "=".
+_NOT_FOR_SH = re.compile(rf"""=\{{|="\{{\s*"|^(?:export\s+)?{_NAME}=\s+(?![A-Z]+_\w*=|[\s#;]|$)""")
 _POWERSHELL = re.compile(
     rf"""\$env:({_NAME})\s*=\s*(?:'((?:[^']|'')*)'|"((?:[^"`]|""|`.)*)"|([^\s'";]*))\s*(?:;\s*|$|(?<=[\s'"])(?=#))""",
     re.IGNORECASE,
 )
 _CMD = re.compile(rf'set\s+(?:"({_NAME})=(.*)"|({_NAME})\s*=\s*(.*))', re.IGNORECASE)
-_PLAIN = re.compile(rf"(export\s+)?({_NAME})\s*=\s*(.*)", re.IGNORECASE)
+_PLAIN = re.compile(rf"(?:(export\s+)|\$env:)?({_NAME})\s*=\s*(.*)", re.IGNORECASE)
 _QUOTED = re.compile(r"""(["'])(.*?)\1\s*;?(?:\s+[#;].*)?""")
 #: In the rest of a line, these end a command or begin another variable.
 _SYNTAX = re.compile(r";\s|\s[;&|<>(]|&&|\\$|\s\S+=")
@@ -51,7 +54,7 @@ def read_assignments(line: str, *, in_profile: bool = False) -> list[Assignment]
         statements = _statements(_POWERSHELL, line)
         if statements is not None:
             return [_of_powershell(each) for each in statements]
-    elif not in_profile and "={" not in line and (statements := _statements(_SH, line)) is not None:
+    elif not (in_profile or _NOT_FOR_SH.search(line)) and (statements := _statements(_SH, line)) is not None:
         return [_of_sh(each["name"], each["word"]) for each in statements if each["name"]]
     if found := _PLAIN.fullmatch(line):
         return [_literal(found[2], found[3], in_profile=in_profile, exported=bool(found[1]))]
@@ -107,7 +110,7 @@ def _of_cmd(found: re.Match[str]) -> Assignment:
 
 def _literal(name: str, text: str, *, in_profile: bool, exported: bool) -> Assignment:
     if text.startswith("{"):  # a key of Google Cloud
-        return Assignment(name, text.removesuffix(";"))
+        return Assignment(name, re.sub(r"(?<=\});?(?:\s+#[^}]*)?$", "", text))
     if quoted := _QUOTED.fullmatch(text):
         if quoted[1] not in quoted[2] or quoted[2].startswith("{"):
             return Assignment(name, quoted[2], quoted[1] == '"' and _REFERENCE.search(quoted[2]) is not None)

@@ -153,6 +153,13 @@ def test_lines_are_read_as_a_shell_would():
     assert found == {"a": "http://h/#x", "b": "http://h/", "c": "http://h/;p=$1", "d": "http://h/"}
 
 
+@pytest.mark.parametrize("line", ["{} # the team", '"{}"  # the "team"', "default={} # the team"])
+@pytest.mark.parametrize("url", ["http://h/#secret", "http://h/x;a=b", "mailto://h?from=Bot <a@b>&to=c@d"])
+def test_a_comment_is_no_part_of_a_url(line, url):
+    """It would become the secret that signs a webhook."""
+    assert parse_receivers([line.format(url)]) == (Receiver("default", url),)
+
+
 def test_a_ping_has_the_paths_of_healthchecks():
     """A trial is no success."""
     with Hook() as hook:

@@ -61,11 +61,13 @@ def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
     for line in map(str.strip, lines):
         if assigned := _as_in_a_shell(line):
             receivers += assigned
-        elif named := _NAMED.fullmatch(line):
+            continue
+        text = re.split(r"\s#(?:\s|$)", line)[0].rstrip()
+        if named := _NAMED.fullmatch(text):
             receivers.append(Receiver(named[1], named[2].strip("\"'")))
-        elif line and not line.startswith("#"):
+        elif text and not text.startswith("#"):
             unnamed += 1
-            receivers.append(Receiver(DEFAULT if unnamed == 1 else f"{DEFAULT}-{unnamed}", line.strip("\"'")))
+            receivers.append(Receiver(DEFAULT if unnamed == 1 else f"{DEFAULT}-{unnamed}", text.strip("\"'")))
     return tuple(receivers)
 
 
@@ -73,7 +75,8 @@ def _as_in_a_shell(line: str) -> list[Receiver]:
     """The receivers of a line with `export`, a comment or a semicolon. A bare URL may have any character."""
     with suppress(UnclearLineError):
         found = read_assignments(line) if re.search(r"\s|;$", line) else []
-        if all(_NAMED.fullmatch(f"{each.name}=") for each in found):
+        are_urls = all("://" in each.value for each in found[1:])  # else the semicolon is in the first
+        if are_urls and all(_NAMED.fullmatch(f"{each.name}=") for each in found):
             return [Receiver(each.name, each.value) for each in found]
     return []
 
