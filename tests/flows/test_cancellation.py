@@ -5,12 +5,15 @@ from __future__ import annotations
 import signal
 import threading
 import time
+from contextlib import nullcontext
+from types import SimpleNamespace
 
 import pytest
 from tests.flows.site import Time
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import DeadlineError, InterruptedRunError
+from bao_backup.flows import cancellation
 from bao_backup.flows.cancellation import Cancellation
 
 
@@ -142,3 +145,22 @@ def test_no_alarm_is_left_behind() -> None:
         (alarm,) = (new for new in set(threading.enumerate()) - before if isinstance(new, threading.Timer))
     alarm.join(60)
     assert not alarm.is_alive()
+
+
+@pytest.mark.parametrize("ask", ["error", "raise_if_cancelled", "peek"])
+def test_work_that_asks_makes_progress(monkeypatch, ask):
+    """A prune only asks for the error. A thread that waits for a blocked one must not keep the run alive."""
+    stop, now, ended = Cancellation(Time()), [0.0], threading.Event()
+
+    def work():
+        for _ in range(4):
+            now[0] += 40
+            getattr(stop, ask)()
+        ended.wait(60 if ask == "peek" else 0.3)  # the waiting thread looks meanwhile
+        return "done"
+
+    monkeypatch.setattr(cancellation, "time", SimpleNamespace(monotonic=lambda: now[0]))
+    stop.limit_pauses(100)
+    with pytest.raises(DeadlineError, match="no progress") if ask == "peek" else nullcontext():
+        assert stop.wait_for(work, 0) == "done"
+    ended.set()

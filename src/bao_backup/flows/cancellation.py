@@ -84,7 +84,12 @@ class Cancellation:
                 self._deadline = deadline + self._clock.monotonic() - begun
 
     def error(self) -> BaoBackupError | None:
-        """The reason why the run must end now. None if it may continue."""
+        """The reason why the run must end now. None if it may continue. To ask counts as progress."""
+        self._checked = time.monotonic()
+        return self.peek()
+
+    def peek(self) -> BaoBackupError | None:
+        """As `error`, for a thread that only waits for the work."""
         if self._asked:
             self._noticed |= threading.current_thread() is not threading.main_thread()
             return InterruptedRunError("run", self._why)
@@ -97,7 +102,6 @@ class Cancellation:
 
     def raise_if_cancelled(self) -> None:
         """Raise InterruptedRunError or DeadlineError if the run must end."""
-        self._checked = time.monotonic()
         error = self.error()
         if error is not None:
             raise error
@@ -115,7 +119,7 @@ class Cancellation:
         call, ended_at = Call(lambda: returned.append(work())), None
         try:
             while not call.has_ended():
-                if (error := self.error()) is not None:
+                if (error := self.peek()) is not None:
                     ended_at = ended_at or time.monotonic()
                     is_blocked = hasty and self._by_person and not self._noticed
                     left = NOTICE_WITHIN if is_blocked else 0 if reads_only and self._asked else grace

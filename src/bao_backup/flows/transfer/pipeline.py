@@ -114,7 +114,7 @@ def transfer(
     proving, uploading = _start(work.prove, "prove"), _start(work.upload, "upload")
     while uploading.is_alive():
         uploading.join(CHECK_EVERY)
-        error = stop.error()
+        error = stop.peek()
         if error is not None:
             stop.wake()
             grace -= CHECK_EVERY
