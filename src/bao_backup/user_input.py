@@ -130,27 +130,30 @@ def _check_yaml(text: str, loader: Any) -> None:
     values = 0
     #: The number of values in each anchor.
     anchors: dict[str, int] = {}
-    #: For each open collection, its anchor and the values before it; and its entries so far.
-    opened: list[tuple[str | None, int]] = []
+    #: For each open collection: its anchor, the values before it, and its nodes for each entry.
+    opened: list[tuple[str | None, int, int]] = []
+    #: Its nodes so far.
     entries = [0]
     for event in yaml.parse(text, loader):
         if isinstance(event, yaml.NodeEvent):
             entries[-1] += 1
             size = anchors.get(event.anchor or "", 1) if isinstance(event, yaml.AliasEvent) else 1
+            each = opened[-1][2] if opened else 1
+            is_name, width = isinstance(event, yaml.ScalarEvent) and entries[-1] % each, entries[-1] // each
             if isinstance(event, yaml.CollectionStartEvent):
-                opened.append((event.anchor, values))
+                opened.append((event.anchor, values, 2 if isinstance(event, yaml.MappingStartEvent) else 1))
                 entries.append(0)
-            values += size
+            values += 0 if is_name else size  # as in JSON
             if size > WIDEST:
                 raise LimitError(Limit.ALIAS)
             if len(opened) > DEEPEST:
                 raise LimitError(Limit.DEPTH)
-            if entries[-1] > WIDEST:
+            if width > WIDEST:
                 raise LimitError(Limit.WIDTH)
             if values > MOST_VALUES:
                 raise LimitError(Limit.VALUES)
         elif isinstance(event, yaml.CollectionEndEvent):
             entries.pop()
-            anchor, before = opened.pop()
+            anchor, before, _ = opened.pop()
             if anchor:
                 anchors[anchor] = values - before

@@ -14,7 +14,7 @@ from tests.core.snapshot.archives import GENUINE
 import bao_backup
 from bao_backup import user_input
 from bao_backup.adapters.documents import read_documents
-from bao_backup.core.decoding import DEEPEST, WIDEST
+from bao_backup.core.decoding import DEEPEST, WIDEST, LimitError
 from bao_backup.core.errors.configuration import ConfigurationError
 
 SOURCE = Path(bao_backup.__file__).parent
@@ -154,3 +154,14 @@ def test_a_foreign_list_is_no_list_of_objects(command, world):
     foreign = {"apiVersion": "example.org/v1", "kind": "AllowList", "items": ["10.0.0.0/8"]}
     world.config.write_text(yaml.safe_dump_all([foreign, world.document()]))
     assert command("list").code == 0
+
+
+def test_yaml_has_the_limits_of_json(monkeypatch):
+    """A name is no value, or 10,000 clusters with their status would only fit as JSON."""
+    monkeypatch.setattr(user_input, "MOST_VALUES", 11)
+    monkeypatch.setattr(user_input, "WIDEST", 10)
+    fields = {f"name{number}": number for number in range(10)}
+    assert user_input.load_json(json.dumps(fields)) == fields
+    assert user_input.load_yaml(yaml.safe_dump(fields), yaml.SafeLoader) == [fields]
+    with pytest.raises(LimitError, match="entries"):
+        user_input.load_yaml(yaml.safe_dump(fields | {"more": 1}), yaml.SafeLoader)

@@ -99,6 +99,15 @@ def test_a_pipe(monkeypatch):
         assert asyncio.run(connect()).host == SERVER
 
 
+def test_the_kubeconfig_of_a_large_fleet(tmp_path):
+    """With certificates, each cluster takes some kilobytes."""
+    content = json.loads(document({"token": "none"}))
+    other = {"server": SERVER, "certificate-authority-data": "A" * 6000}
+    content["clusters"] += [{"name": str(number), "cluster": other} for number in range(1500)]
+    (tmp_path / "config").write_text(json.dumps(content))
+    assert asyncio.run(connect(str(tmp_path / "config"))).host == SERVER
+
+
 def test_in_a_pod_a_kubeconfig_comes_first(tmp_path, monkeypatch):
     """A pipeline that runs in one cluster acts on the other one that it names."""
     monkeypatch.setenv(IN_POD, "127.0.0.1")

@@ -16,7 +16,7 @@ from kubernetes_asyncio.client.rest import RESTClientObject
 
 from bao_backup.adapters.kubernetes.api.kubeconfigs import UNREADABLE, Login, why_unread
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.user_input import read_bytes
+from bao_backup.user_input import LIST, read_bytes
 
 #: Seconds until files are read again, as in client-go. A login program only runs again after a 401.
 READ_EVERY = 60.0
@@ -120,7 +120,7 @@ class RenewingTransport:
 def _identity(login: Login) -> object:
     """What belongs to a connection, not to a request."""
     files = filter(None, (login.ssl_ca_cert, login.cert_file, login.key_file))
-    digests = [sha256(read_bytes(file, f"read {file}")).digest() for file in files]
+    digests = [sha256(read_bytes(file, f"read {file}", limit=LIST)).digest() for file in files]
     return digests, login.impersonation, login.verify_ssl, login.tls_server_name
 
 

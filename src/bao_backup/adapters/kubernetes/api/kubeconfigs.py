@@ -15,7 +15,7 @@ from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
 
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
-from bao_backup.user_input import LIST, load_yaml, read_text
+from bao_backup.user_input import DOCUMENTS, load_yaml, read_text
 
 #: What a kubeconfig, or its login program, can raise. Show it by `why_unread`.
 UNREADABLE = (
@@ -60,9 +60,9 @@ class Kubeconfig:
 
         Raises ConfigurationError, and those in `UNREADABLE`.
         """
-        loaded = {
-            file: load_yaml(self._read(file, "the kubeconfig"), yaml.SafeLoader) for file in self._files
-        }
+        # The files are read again each minute, in the event loop: libyaml is many times faster.
+        loader = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
+        loaded = {file: load_yaml(self._read(file, "the kubeconfig"), loader) for file in self._files}
         contents = {file: each[0] for file, each in loaded.items() if each and each[0]}
         if not contents:
             raise ConfigException("it is empty")
@@ -109,7 +109,7 @@ class Kubeconfig:
     def _read(self, file: str, what: str) -> str:
         if file in self._piped:
             return self._piped[file]
-        text = read_text(file, f"read {what} {file}", limit=LIST)
+        text = read_text(file, f"read {what} {file}", limit=DOCUMENTS)
         if not Path(file).is_file():
             self._piped[file] = text
         return text
