@@ -66,3 +66,13 @@ def test_the_target_hangs(world, hang):
             answer = finish(process)
             assert (name, answer.code, "DeadlineExceeded" in answer.err) == (name, 7, True), answer.err
             assert "DeadlineExceeded" in hooks[name].accepted[0].body.decode(), name
+
+
+def test_a_file_of_an_option_hangs(world, hang):
+    """Click looks at each path before the command begins."""
+    share = world.folder / "share"
+    share.mkdir()
+    hang(share)
+    target = ("--target", world.target.as_uri(), "--max-age", "1h", "--timeout", "1s")
+    health = finish(start("health", *target, "--trusted-key", str(share / "key.pub")))
+    assert (health.code, health.out.startswith("UNKNOWN: DeadlineExceeded")) == (3, True), health

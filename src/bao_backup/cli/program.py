@@ -19,7 +19,7 @@ from bao_backup.cli.selection.manager import load
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.signals import answering_interrupts
-from bao_backup.terminal.output import discard_output, print_error
+from bao_backup.terminal.output import bound_paths, discard_output, print_error
 
 if TYPE_CHECKING:
     from bao_backup.flows.restore.server import RestoreRetryPolicy
@@ -115,6 +115,7 @@ class Commands(click.Group):
         command: click.Command = getattr(module, cmd_name.replace("-", "_") + "_command")
         add_variables(command, cmd_name)
         add_audit(command, cmd_name)
+        bound_paths(command)
         group_options(command)
         return command
 

@@ -36,6 +36,15 @@ class ShareablePath(click.Path):
             return Path(value)
 
 
+def bound_paths(command: click.Command) -> None:
+    """Let none of the command's paths block it before its deadline runs."""
+    for parameter in command.params:
+        if type(parameter.type) is click.Path:
+            bounded = ShareablePath()
+            vars(bounded).update(vars(parameter.type))
+            parameter.type = bounded
+
+
 output_option = click.option(
     "--output",
     "-o",
@@ -50,7 +59,7 @@ quiet_option = click.option("--quiet", "-q", is_flag=True, help="Print no progre
 #: For commands that a manager starts: it reads the file when the command has ended.
 result_option = click.option(
     "--result",
-    type=ShareablePath(path_type=Path, dir_okay=False),
+    type=click.Path(path_type=Path, dir_okay=False),
     envvar="BACKUP_RESULT_PATH",
     help="Write the result into this file as JSON. In a Job: /dev/termination-log.",
 )

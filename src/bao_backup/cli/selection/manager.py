@@ -16,7 +16,6 @@ import click
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.managers.folders import default_state
-from bao_backup.terminal.output import ShareablePath
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 #: Libraries of the extra "operator".
@@ -29,7 +28,7 @@ def state_option(
     """Add --state. `use` is what the help says about the folder."""
     return click.option(
         "--state",
-        type=ShareablePath(path_type=Path, file_okay=False),
+        type=click.Path(path_type=Path, file_okay=False),
         envvar="BAO_BACKUP_STATE",
         default=default_state,
         help=f"{use} Default: /var/lib/bao-backup for root, else ~/.local/state/bao-backup.",
