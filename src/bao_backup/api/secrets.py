@@ -135,13 +135,14 @@ class OpenBackup:
         into: str = "",
         version: int = 0,
         server_binary: Path | None = None,
+        enable: bool = False,
     ) -> RestorePlan:
         """What `restore` would write. Writes nothing."""
-        request = ItemRequest(path, recursive, overwrite, into, version)
+        request = ItemRequest(path, recursive, overwrite, into, version, enable=enable)
         with self._planned(request, server, server_binary) as restore:
             return RestorePlan(restore.counts, restore.steps)
 
-    def restore(
+    def restore(  # noqa: PLR0913 - the command's options
         self,
         path: str,
         server: Server,
@@ -152,13 +153,14 @@ class OpenBackup:
         into: str = "",
         version: int = 0,
         server_binary: Path | None = None,
+        enable: bool = False,
     ) -> RestorePlan:
         """Write into a running server, as `secrets restore` with the options of these names.
 
         Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
         done, and raises BaoBackupError otherwise. The same call then goes on.
         """
-        request = ItemRequest(path, recursive, overwrite, into, version)
+        request = ItemRequest(path, recursive, overwrite, into, version, enable=enable)
         with self._planned(request, server, server_binary) as restore:
             restore.check_rights()
             plan = RestorePlan(restore.counts, restore.steps)

@@ -1,53 +1,63 @@
-"""`secrets restore`, for the command line and the API: plans the restore of secrets, policies or roles."""
+"""`secrets restore`, for the command line and the API: plans the restore of items, mounts and namespaces."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass, field
-from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.destinations import find_destination
-from bao_backup.adapters.openbao.recovery.logins import Folders, folders_of
-from bao_backup.adapters.openbao.recovery.roles import find_method
+from bao_backup.adapters.openbao.recovery.kinds import KINDS
+from bao_backup.adapters.openbao.recovery.kinds.settings import setting_of
+from bao_backup.adapters.openbao.recovery.kv import VersionedFolder
+from bao_backup.adapters.openbao.recovery.mounts import (
+    APART,
+    Enabling,
+    Lockout,
+    Tree,
+    has_namespace,
+    type_at_server,
+)
 from bao_backup.adapters.openbao.recovery.session import Session
-from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.documents.auth import Auth, ServerAccess
-from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.mounts import KV_TYPES, POLICIES, Mount, MountCollector
+from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.keys import SecretNotInBackupError
-from bao_backup.core.recovery.item import Item
+from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
+from bao_backup.core.recovery.item import Item, Stage
+from bao_backup.core.recovery.mounts import lockout_item, mount_item, namespace_item
 from bao_backup.core.recovery.place import place_of
 from bao_backup.core.recovery.plan import Action, Step
-from bao_backup.core.recovery.roles import (
-    CEL_ROLES,
-    CRLS,
-    ROLE_FOLDERS,
-    ROLE_ID,
-    beside_original,
-    is_auth,
-    kind_of,
-    place_of_roles,
-    select_role,
+from bao_backup.core.recovery.roles import AUTH, ROLE_FOLDERS, is_auth, kind_of
+from bao_backup.core.recovery.stored import engine_config
+from bao_backup.core.recovery.versioned import EngineConfig
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.item_branches import (
+    Backup,
+    Branch,
+    OpenEngine,
+    Selection,
+    branch_of_kind,
+    branch_of_roles,
+    load_part,
 )
-from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.executor.browse import serve_backup
-from bao_backup.flows.barrier.engines import check_named, locate
+from bao_backup.flows.barrier.damage import raise_if_damaged
+from bao_backup.flows.barrier.engines import locate
+from bao_backup.flows.barrier.secrets import read_mounts
 from bao_backup.flows.barrier.unseal import Unsealed
+from bao_backup.flows.catalog.reading import verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.recovery.many import ManyRestore
 from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.flows.recovery.parallel import pause_of
 from bao_backup.flows.recovery.source import read_item, read_items
 from bao_backup.ports.recovery import Destination
-
-_GONE = "the backup's server lists it, and does not return it"
-#: Items by the folder of the API. No list is empty.
-_ByFolder = dict[str, list[Item]]
 
 
 class ItemRequest(NamedTuple):
@@ -61,6 +71,7 @@ class ItemRequest(NamedTuple):
     version: int = 0
     #: With a slash at its end. Empty for the root.
     namespace: str = ""
+    enable: bool = False
 
 
 @dataclass(frozen=True)
@@ -84,6 +95,9 @@ class ItemRestore:
         if request.recursive and request.version:
             why = "--version is for one secret, and --recursive restores the current versions"
             raise ConfigurationError(f"restore {request.path}", why, hint="leave out one of them")
+        if request.enable and request.into:
+            why = "--enable restores at the backup's own paths"
+            raise ConfigurationError(f"restore {request.path}", why, hint="enable what --into names yourself")
         self._request = request
         self._session = Session(access)
         #: The leader's.
@@ -102,80 +116,228 @@ class ItemRestore:
         """
         request, keyrings = self._request, unsealed.keyrings
         self._session.set_pause(pause_of(source.context))
-        mount, name = locate(source, keyrings, request.namespace, request.path, warn)
-        items: Iterable[Item]
-        destination: Destination
-        if is_auth(mount):
-            items, destination = self._roles(
-                mount, name, partial(_read_roles, source, unsealed, binary), warn
-            )
-        else:
-            check_named(mount)
-            place = place_of(
-                mount, name, recursive=request.recursive, into=request.into, namespace=request.namespace
-            )
-            if not request.recursive:
-                secret, item = read_item(source, keyrings, mount, name, request.version, place.name)
-                destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
-                return OneRestore(destination, secret, item)
-            destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
-            items = read_items(source, keyrings, mount, name, warn)
-        restore = ManyRestore(destination, keyrings.aes, source.context)
-        if mount.tainted and request.recursive:
-            restore.incomplete = (
-                f"the backup may lack a part of {mount.full_path}: it was being removed or moved"
-            )
-            warn(f"warning: {restore.incomplete}")
-        # As for a secret, naming one role asks for it, whatever the server has.
-        overwrite = request.overwrite or not request.recursive
-        restore.plan(items, overwrite=overwrite, whole_folder=request.recursive)
+        with ExitStack() as stack:
+            backup = Backup(source, unsealed, binary, stack, warn)
+            planner = _Planner(self._session, backup, request)
+            try:
+                mount, name = locate(source, keyrings, request.namespace, request.path, warn)
+            except SecretNotInBackupError:
+                path = f"{request.namespace}{request.path.strip('/')}".removesuffix("/") + "/"
+                if path not in planner.mounts.namespaces:
+                    raise
+                branch = planner.namespace(path)
+            else:
+                if _has_secrets(mount) and not (request.recursive or request.enable):
+                    place = place_of(
+                        mount, name, recursive=False, into=request.into, namespace=request.namespace
+                    )
+                    secret, item = read_item(source, keyrings, mount, name, request.version, place.name)
+                    destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
+                    return OneRestore(destination, secret, item)
+                branch = planner.enabled(mount, name) if request.enable else planner.branch(mount, name)
+                path = mount.full_path + name
+            restore = ManyRestore(branch.destination, keyrings.aes, source.context)
+            restore.path, restore.incomplete = restore.path or path, planner.incomplete
+            # As for a secret, naming one role asks for it, whatever the server has.
+            overwrite = request.overwrite or not request.recursive
+            restore.plan(branch.items, overwrite=overwrite, whole_folder=request.recursive)
         return restore
 
-    def _roles(
-        self, mount: Mount, name: str, read: Callable[[Mount, str], _ByFolder], warn: Callable[[str], None]
-    ) -> tuple[list[Item], Destination]:
-        """The backup's roles with what restricts them, and their destination."""
-        request, kind = self._request, kind_of(mount.type)
-        role = select_role(mount, name, recursive=request.recursive)
+
+class _Planner:
+    """Gathers the items of one request.
+
+    Attributes:
+        incomplete: why the backup may lack some, if that is known.
+    """
+
+    def __init__(self, session: Session, backup: Backup, request: ItemRequest) -> None:
+        self._session, self._backup, self._request = session, backup, request
+        self._gaps = Gaps()
+        self._mounts: MountCollector | None = None
+        #: The items of several mounts, by whole paths, and their destinations.
+        self._items: list[Iterable[Item]] = []
+        self._folders: dict[str, Destination] = {}
+        self.incomplete = ""
+
+    @property
+    def mounts(self) -> MountCollector:
+        """All mounts and namespaces of the backup."""
+        if self._mounts is None:
+            source, keyrings = self._backup.source, self._backup.unsealed.keyrings
+            self._mounts = read_mounts(source, keyrings, everywhere=True, gaps=self._gaps)
+            raise_if_damaged(source, self._gaps)
+        return self._mounts
+
+    def branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
+        """What is below a path of a mount."""
+        request, stored = self._request, OpenEngine(self._backup, mount)
+        doing, enable = f"restore {mount.full_path}{name}", request.enable or may_be_empty
+        selection = Selection(name, request.recursive, request.into, request.namespace, enable)
+        if mount.tainted and request.recursive:
+            self.incomplete = (
+                f"the backup may lack a part of {mount.full_path}: it was being removed or moved"
+            )
+            self._backup.warn(f"warning: {self.incomplete}")
+        if _has_secrets(mount):
+            return self._secrets(stored, selection)
         if request.version:
-            doing = f"restore {mount.full_path}{name}"
-            raise ConfigurationError(doing, "roles have no versions", hint="name an older backup instead")
-        place = place_of_roles(mount, role, request.into, request.namespace)
-        engine = find_method(self._session, place, kind)
-        if not name:
-            warn(f"warning: only the roles of {mount.full_path} are restored, not its configuration")
-        found, folders, main = read(mount, role), folders_of(self._session, engine, kind), ROLE_FOLDERS[kind]
-        if name:
-            found.pop(CEL_ROLES, None)
-        if not found.keys() - {CRLS}:
-            path = mount.full_path + main
-            hint = f"try an older backup; bao-backup browse ... -- bao list {path} shows its roles"
-            raise SecretNotInBackupError(f"read {path}{role}", "the backup has no such role", hint=hint)
-        if place.name != role:
-            item = replace(found[main][0], name=place.name)
-            if ROLE_ID in item.data and (folders[main].read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]:
-                item = beside_original(item, folders[main].path(role))
-            found[main] = [item]
-        if found.keys() == {main}:
-            return found[main], folders[main]
-        items = [replace(item, name=folder + item.name) for folder in found for item in found[folder]]
-        return items, Folders(self._session, engine, {folder: folders[folder] for folder in (main, *found)})
+            raise ConfigurationError(
+                doing, "only KV secrets have versions", hint="name an older backup instead"
+            )
+        if is_auth(mount):
+            return branch_of_roles(self._session, stored, selection)
+        if mount.type not in KINDS:
+            why = f"the engine at {mount.path} is {mount.type}; restorable are kv, {', '.join(KINDS)}"
+            policies = f"policies are below {POLICIES}; " if mount.type == "system" else ""
+            raise ConfigurationError(
+                doing, why, hint=f"{policies}bao-backup browse reads what the API returns"
+            )
+        verify_listed(self._backup.source)
+        return branch_of_kind(self._session, stored, KINDS[mount.type], selection)
+
+    def enabled(self, mount: Mount, name: str) -> Branch:
+        """As `branch`, after the namespaces and the mount that the server lacks."""
+        for path in sorted(
+            each for each in self.mounts.namespaces if each and mount.namespace.startswith(each)
+        ):
+            self._add_namespace(path, path)
+        self._add_mount(mount, name, alone=True)
+        return self._tree()
+
+    def namespace(self, top: str) -> Branch:
+        """All that is in a namespace and in those below it."""
+        if not self._request.recursive or self._request.into:
+            why = "it names a namespace, which is restored whole and at its own path"
+            raise ConfigurationError(f"restore {top}", why, hint="use --recursive, and no --into")
+        mounts, skipped = self.mounts, list[str]()
+        if self._gaps.unknown or self._gaps.wrapped:
+            self.incomplete = f"the backup may have more mounts: {self._gaps.warnings[-1]}"
+        for path in sorted(mounts.namespaces):
+            related = path and (top.startswith(path) or path.startswith(top))
+            if related and not path.startswith(tuple(skipped)) and not self._add_namespace(path, top):
+                skipped.append(path)
+        for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
+            own = mount.is_built_in or mount.type == "token"
+            if mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped)):
+                if not own:
+                    self._add_mount(mount, "", alone=False)
+                elif mount.type == "identity":
+                    self._warn_of_identities(mount)
+        return self._tree()
+
+    def _add_namespace(self, path: str, top: str) -> bool:
+        """Returns whether it can be filled. If not, and `top` is in it, raises SecretNotWrittenError."""
+        item = namespace_item(path, self.mounts.metadata[path])
+        if path in self._gaps.closed:
+            why, hint = "it is sealed, and its keys were not given", f"give --namespace-keys {path[:-1]}=FILE"
+        elif self._namespace_exists(item, above=path != top and top.startswith(path)):
+            return True
+        elif path in self._backup.unsealed.namespaces:
+            why, hint = (
+                "it had a seal of its own, and the server lacks it",
+                "create it with a seal, and unseal it",
+            )
+        elif self._request.enable:
+            self._add(item, Enabling(self._session, item))
+            return True
+        else:
+            why, hint = (
+                "the server has no such namespace",
+                "if it was deleted by accident, --enable creates it again",
+            )
+        if top.startswith(path):
+            raise SecretNotWrittenError(f"restore {path}", why, hint=hint)
+        self._leave_out(path, f"{why}; {hint}")
+        return False
+
+    def _namespace_exists(self, item: Item, *, above: bool) -> bool:
+        """A token of a namespace may not ask the parent, but then that namespace exists."""
+        try:
+            return has_namespace(self._session, item)
+        except SecretNotWrittenError:
+            if above or self._session.read(f"{item.guards}sys/mounts", optional=True):
+                return True
+            raise
+
+    def _add_mount(self, mount: Mount, name: str, *, alone: bool) -> None:
+        session, enable, stored = self._session, self._request.enable, OpenEngine(self._backup, mount)
+        if not (mount.is_policies or mount.is_built_in) and not self._enable(mount, alone=alone):
+            return
+        known = _has_secrets(mount) or (
+            kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
+        )
+        if not (known or name or mount.is_built_in) and self._request.recursive:
+            if count := sum(1 for _ in stored.names()):
+                why = f"what a mount of the type {mount.type} holds is not restorable"
+                self._leave_out(mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up anew")
+            return
+        if enable and (setting := setting_of(session, mount)):
+            self._folders[mount.full_path + APART + setting.prefix] = setting
+            self._items.append(_below(mount.full_path + APART, load_part(stored, setting), mount.full_path))
+        items, destination = self.branch(mount, name, may_be_empty=True)
+        self._folders[destination.path("")] = destination
+        if mount.is_policies:  # a policy may deny what a role's other policies allow
+            items = (replace(item, stage=Stage.RESTRICTION) for item in items)
+        guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
+        self._items.append(_below(destination.path(""), items, guards))
+
+    def _enable(self, mount: Mount, *, alone: bool) -> bool:
+        """Plan to enable a mount if it is missing. Returns whether it can be filled."""
+        session, found = self._session, type_at_server(self._session, mount)
+        if found and kind_of(found) != kind_of(mount.type) and not (mount.is_kv and found in KV_TYPES):
+            why = f"the server has a mount of the type {found} there, not {mount.type}"
+            if alone:
+                raise SecretNotWrittenError(f"restore {mount.full_path}", why, hint="move it, or use --into")
+            self._leave_out(mount.full_path, why)
+            return False
+        if not (found or self._request.enable):
+            self._leave_out(mount.full_path, "it is not enabled at the server; --enable enables it again")
+            return False
+        entry = self.mounts.settings_of(mount)
+        if not found:
+            item = mount_item(mount, entry)
+            self._add(item, Enabling(session, item, sudo=is_auth(mount)))
+        if self._request.enable and (lockout := lockout_item(mount, entry)):
+            self._add(lockout, Lockout(session, "", lockout.name))
+        return True
+
+    def _secrets(self, stored: OpenEngine, selection: Selection) -> Branch:
+        request, mount, name, backup = self._request, stored.mount, selection.name, self._backup
+        source, keyrings = backup.source, backup.unsealed.keyrings
+        place = place_of(
+            mount, name, recursive=request.recursive, into=request.into, namespace=request.namespace
+        )
+        destination = find_destination(self._session, place, backup.warn, overwrite=request.overwrite)
+        if isinstance(destination, VersionedFolder) and self._session.is_absent(place.path):
+            config = engine_config(stored.record("config") or b"")
+            destination.config = msgspec.convert(config, EngineConfig) if config else None
+        if request.recursive:
+            return Branch(
+                read_items(source, keyrings, mount, name, backup.warn, enable=selection.enable), destination
+            )
+        return Branch([read_item(source, keyrings, mount, name, request.version, place.name)[1]], destination)
+
+    def _warn_of_identities(self, mount: Mount) -> None:
+        stored = OpenEngine(self._backup, mount).names()
+        if any(name.startswith(("packer/", "mfa/")) for name in stored):
+            what = f"the entities, groups and MFA rules of {mount.namespace} are not restored"
+            self._backup.warn(f"warning: {what}: where they are lost, their policies and limits do not apply")
+
+    def _add(self, item: Item, destination: Destination) -> None:
+        self._items.append([item])
+        self._folders[item.name] = destination
+
+    def _leave_out(self, path: str, why: str) -> None:
+        self._items.append([Item(path, absent=why, left_out=True)])
+
+    def _tree(self) -> Branch:
+        return Branch(chain(*self._items), Tree(self._session, "", self._folders))
 
 
-def _read_roles(
-    source: SnapshotSource, unsealed: Unsealed, binary: Path | None, mount: Mount, role: str
-) -> _ByFolder:
-    """One role or all of them, and all revocation lists, by the API of a throwaway server."""
-    found: _ByFolder = {}
-    with serve_backup(source, unsealed, binary) as server:
-        connection = ConnectionSpec(addresses=(server.address,))
-        access = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN), connect_seconds=30.0)
-        with closing(Session(access, server.token)) as session:
-            for prefix, folder in folders_of(session, mount.full_path, kind_of(mount.type)).items():
-                for name in folder.names():
-                    source.context.cancellation.raise_if_cancelled()
-                    if role in ("", name) or prefix == CRLS:
-                        fields = folder.read(name)
-                        item = Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True)
-                        found.setdefault(prefix, []).append(replace(item, restricts=prefix == CRLS))
-    return found
+def _has_secrets(mount: Mount) -> bool:
+    return mount.is_kv or mount.is_policies
+
+
+def _below(folder: str, items: Iterable[Item], guards: str) -> Iterator[Item]:
+    return (replace(item, name=folder + item.name, guards=guards) for item in items)

@@ -41,6 +41,11 @@ class Answer:
         """Path -> action, from its JSON."""
         return {step["path"]: step["action"] for step in json.loads(self.out)["plan"]}
 
+    @property
+    def notes(self) -> dict[str, str]:
+        """Path -> note, from its JSON."""
+        return {step["path"]: step["note"] for step in json.loads(self.out)["plan"]}
+
 
 class Accident:
     """`two/` is an engine of version 2, and `one/` of version 1."""
@@ -89,6 +94,18 @@ class Accident:
             return None
         settings = {key: metadata[key] for key in SETTINGS}
         return (self.read(f"{engine}data/{name}") or {}).get("data"), settings, metadata["current_version"]
+
+    def status(self, method: str, path: str, body=None) -> int:
+        """The status of one request as root."""
+        return self._node.request(method, quote(path), body, token=self.cluster.root_token).status
+
+    def use_token(self, rights: dict[str, list[str]]) -> None:
+        """From now on, restore with a token that has only these capabilities."""
+        rules = {path: {"capabilities": capabilities} for path, capabilities in rights.items()}
+        self.cluster.policy("roles", json.dumps({"path": rules}))
+        self.token.write_text(
+            self.ask("PUT", "auth/token/create", {"policies": "roles"})["auth"]["client_token"]
+        )
 
     def back_up(self) -> None:
         """Save the server's snapshot."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
+from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.servers.recovery.accident import Accident
 
 
@@ -20,3 +21,14 @@ def accident(openbao, tmp_path, capfd) -> Iterator[Accident]:
         made.ask("DELETE", f"sys/mounts/{name}")
     for name in set(made.ask("LIST", "sys/policies/acl")["data"]["keys"]) - before:
         made.ask("DELETE", f"sys/policies/acl/{name}")
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def site(request, cluster_of, tmp_path, capfd) -> Iterator[Accident]:
+    """A shared server of each product. The engines and auth methods of the test are removed afterwards."""
+    made = Accident(cluster_of(request.param, 1), tmp_path, capfd)
+    before = {table: set(made.read(table)) for table in ("sys/auth", "sys/mounts")}
+    yield made
+    for table, paths in before.items():
+        for path in set(made.read(table)) - paths:
+            made.ask("DELETE", f"{table}/{path}")

@@ -85,10 +85,10 @@ def test_a_deleted_engine_comes_back(accident: Accident) -> None:
     accident.ask("DELETE", "sys/mounts/two")
     said = accident.restore("two/", "-r").err
     assert "if it has moved, use --into" in said
-    assert "bao secrets enable -path=two/ -version=2 kv" in said
+    assert "--enable enables it again" in said
     accident.ask("PUT", "sys/mounts/two", {"type": "kv", "options": {"version": "2"}})
     said = accident.restore("two/", "-r").err
-    assert "two/config had max_versions=5 cas_required=true delete_version_after=2880000s" in said
+    assert "two/config had max_versions=5 cas_required=true delete_version_after=800h0m0s" in said
     assert accident.secret("app/db") == before
 
 

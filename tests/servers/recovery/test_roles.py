@@ -1,6 +1,5 @@
 """Roles of real servers: each restored one is compared with what the API returned before."""
 
-import json
 import ssl
 from contextlib import closing
 
@@ -8,8 +7,7 @@ import pytest
 from tests.harness import client
 from tests.harness.http_server import HttpResponse, HttpServer, json_response
 from tests.harness.openbao.logins import TokenIssuer
-from tests.harness.openbao.server_program import OPENBAO, VAULT
-from tests.servers.recovery.accident import Accident
+from tests.harness.openbao.server_program import OPENBAO
 
 from bao_backup.adapters.openbao.recovery.roles import RoleFolder
 from bao_backup.adapters.openbao.recovery.session import Session
@@ -59,23 +57,6 @@ ROLES = {
 }
 
 
-@pytest.fixture(params=[OPENBAO, VAULT])
-def site(request, cluster_of, tmp_path, capfd):
-    """A shared server. The auth methods of the test are removed afterwards."""
-    made = Accident(cluster_of(request.param, 1), tmp_path, capfd)
-    before = set(made.read("sys/auth"))
-    yield made
-    for path in set(made.read("sys/auth")) - before:
-        made.ask("DELETE", f"sys/auth/{path}")
-
-
-def use_token(site, rights):
-    """From now on, a token with only these capabilities."""
-    rules = {path: {"capabilities": capabilities} for path, capabilities in rights.items()}
-    site.cluster.policy("roles", json.dumps({"path": rules}))
-    site.token.write_text(site.ask("PUT", "auth/token/create", {"policies": "roles"})["auth"]["client_token"])
-
-
 def server_of(site):
     """For the API."""
     return Server(tuple(site.cluster.addresses), site.token, site.cluster.ca_file)
@@ -105,7 +86,7 @@ def test_every_field_comes_back(site, method):
             found = roles.look(item)
             assert found.presence is presence
             (right,) = roles.rights(item, found)
-            use_token(site, {right.path: ["read", right.capability], f"{path}/role-id": ["read"]})
+            site.use_token({right.path: ["read", right.capability], f"{path}/role-id": ["read"]})
             with closing(Session(access_of(server_of(site)))) as limited:
                 assert RoleFolder(limited, "auth/lost/", kind).write(item, found) == ""
             assert filled(site.read(path)) == filled(before)
@@ -141,7 +122,7 @@ def test_approles_come_back_and_log_in(site):
     site.ask("DELETE", "auth/apps/role/web")
     for name in ("changed", "newer"):
         site.ask("PUT", f"auth/apps/role/{name}", {"token_policies": "other"})
-    use_token(site, {"auth/apps/role/*": ["create", "read", "update", "list"]})
+    site.use_token({"auth/apps/role/*": ["create", "read", "update", "list"]})
 
     done = site.restore("auth/apps/", "-r", "-o", "json", "--server-binary", str(site.cluster.binary))
     assert done.code == 0, done.err
@@ -229,7 +210,7 @@ def test_a_revoked_client_stays_out(site, tmp_path):
         site.ask("DELETE", "sys/auth/staff")
         site.ask("PUT", "sys/auth/staff", {"type": "cert"})
         site.ask("PUT", "auth/staff/crls/old", bodies["empty"])
-        use_token(site, {f"auth/staff/{each}/*": ["read", "update", "list"] for each in ("certs", "crls")})
+        site.use_token({f"auth/staff/{each}/*": ["read", "update", "list"] for each in ("certs", "crls")})
 
         refusal = json_response(400, {"errors": []})
         with site.front(lambda request, forward: refusal if "/old" in request.path else forward()) as front:
@@ -262,6 +243,6 @@ def test_cel_roles_come_back_with_their_method(site):
     before = site.read(path)
     site.back_up()
     site.ask("DELETE", path)
-    use_token(site, {"auth/people/role/*": ["list"], "auth/people/cel/role/*": ["read", "update", "list"]})
+    site.use_token({"auth/people/role/*": ["list"], "auth/people/cel/role/*": ["read", "update", "list"]})
     done = site.restore("auth/people/", "-r", "-o", "json", "--server-binary", str(site.cluster.binary))
     assert (done.code, done.plan, site.read(path)) == (0, {path: "create"}, before), done.err

@@ -95,6 +95,24 @@ class _Entry(msgspec.Struct):
     namespace_id: str = ""
     running_sha256: str = ""
     tainted: bool = False
+    description: str = ""
+    config: dict[str, Any] = {}
+    local: bool = False
+    seal_wrap: bool = False
+    external_entropy_access: bool = False
+    plugin_version: str = ""
+
+
+#: The fields of an entry that people chose when they enabled or tuned the mount.
+_CHOSEN = (
+    "description",
+    "options",
+    "config",
+    "local",
+    "seal_wrap",
+    "external_entropy_access",
+    "plugin_version",
+)
 
 
 class _Table(msgspec.Struct):
@@ -104,6 +122,7 @@ class _Table(msgspec.Struct):
 class _Namespace(msgspec.Struct):
     path: str
     tainted: bool = False
+    custom_metadata: dict[str, str] | None = None
 
 
 class MountCollector:
@@ -112,6 +131,8 @@ class MountCollector:
     def __init__(self) -> None:
         self._namespaces = {b"": ""}
         self._tainted = {b"": False}
+        #: Path of a namespace -> its custom metadata.
+        self.metadata: dict[str, dict[str, str]] = {}
         self._entries: list[tuple[bytes, _Entry]] = []
         self._auth_entries: list[tuple[bytes, _Entry]] = []
 
@@ -131,6 +152,7 @@ class MountCollector:
                 folder = b"namespaces/" + name[len(_NAMESPACES) :] + b"/"
                 namespace = msgspec.json.decode(text, type=_Namespace)
                 self._namespaces[folder], self._tainted[folder] = namespace.path, namespace.tainted
+                self.metadata[namespace.path] = namespace.custom_metadata or {}
             elif name in _TABLES or name in _AUTH_TABLES:
                 found = msgspec.json.decode(text, type=_Table).entries or []
                 # Vault Enterprise has the mounts of all namespaces in one table, and their data elsewhere.
@@ -176,6 +198,12 @@ class MountCollector:
             for mount in self.mounts
             if mount.type == "system"
         )
+
+    def settings_of(self, mount: Mount) -> dict[str, Any]:
+        """How one of its engines or auth methods was enabled and tuned, in the stored form."""
+        uuid = mount.engine_folder.decode().split("/")[-2]
+        entry = next(each for _, each in (*self._entries, *self._auth_entries) if each.uuid == uuid)
+        return {name: getattr(entry, name) for name in _CHOSEN}
 
     def _mount(self, prefix: bytes, entry: _Entry) -> Mount:
         versioned = str((entry.options or {}).get("version", "")) == "2"

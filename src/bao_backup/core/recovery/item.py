@@ -1,4 +1,4 @@
-"""One thing that can be restored by its name: a secret, a policy or a role."""
+"""One thing that can be restored by its name: a secret, a policy, a role, a key or a mount."""
 
 from __future__ import annotations
 
@@ -7,6 +7,17 @@ from decimal import Decimal
 from typing import Any
 
 import msgspec
+
+
+class Stage:
+    """The order of writes: lower numbers first. Namespaces have their depth. A kind may add its own."""
+
+    MOUNT = 100
+    #: Configuration, and whatever limits what other items allow.
+    RESTRICTION = 200
+    #: What other items refer to, such as a CA.
+    BASIS = 300
+    ITEM = 400
 
 
 class Item(msgspec.Struct, frozen=True, array_like=True):
@@ -28,8 +39,11 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     unreadable: bool = False
     #: For the plan, such as what cannot be restored of it.
     note: str = ""
-    #: Whether it limits what other items allow. No other is written before all of these are.
-    restricts: bool = False
+    #: Whether it was alive, but no restore can write it. `absent` says why.
+    left_out: bool = False
+    stage: int = Stage.ITEM
+    #: If it is not restored, no item of a later stage is whose name begins like this.
+    guards: str = ""
 
     def __repr__(self) -> str:
         """Only the name."""

@@ -58,9 +58,7 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
         hint = "check the path of --into; bao secrets enable creates an engine"
     else:
         namespace, path, engine = mount.namespace, mount.full_path + name, mount.full_path
-        option = f" -namespace={namespace}" if namespace else ""
-        enable = f"bao secrets enable{option} -path={mount.path} -version={mount.version} kv"
-        hint = f"if it has moved, use --into; otherwise enable one: {enable}"
+        hint = "if it has moved, use --into; if it was disabled by accident, --enable enables it again"
     if recursive:
         path = path.removesuffix("/") + "/"
     if mount.is_policies:

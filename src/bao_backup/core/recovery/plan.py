@@ -23,6 +23,8 @@ class Presence(StrEnum):
     MISSING = "missing"
     SAME = "same"
     DIFFERENT = "different"
+    #: It differs, and is never replaced: a key, without which data is lost.
+    KEPT = "kept"
 
 
 class Found(msgspec.Struct, frozen=True, array_like=True):
@@ -57,13 +59,15 @@ class Action(StrEnum):
 
     CREATE = "create"
     OVERWRITE = "overwrite"
-    #: It differs, and stays as it is: overwriting was not asked for.
+    #: It differs, and stays as it is: overwriting was not asked for, or it is a key.
     CHANGED = "changed"
     UNCHANGED = "unchanged"
     ONLY_ON_SERVER = "only on server"
     #: It was deleted or destroyed in the backup.
     NOT_ALIVE = "not alive"
     UNREADABLE = "unreadable"
+    #: It was alive in the backup, and no restore of items can write it.
+    LEFT_OUT = "left out"
 
     @property
     def writes(self) -> bool:
@@ -82,8 +86,10 @@ class Step(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 def decide(item: Item, found: Found | None, *, overwrite: bool) -> Action:
     """The action for an item of the backup. The server is not asked about one that is absent."""
+    if item.left_out:
+        return Action.LEFT_OUT
     if item.absent or found is None:
         return Action.UNREADABLE if item.unreadable else Action.NOT_ALIVE
-    if found.presence is Presence.DIFFERENT:
-        return Action.OVERWRITE if overwrite else Action.CHANGED
+    if found.presence in (Presence.DIFFERENT, Presence.KEPT):
+        return Action.OVERWRITE if overwrite and found.presence is Presence.DIFFERENT else Action.CHANGED
     return Action.CREATE if found.presence is Presence.MISSING else Action.UNCHANGED

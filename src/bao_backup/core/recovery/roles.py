@@ -67,7 +67,7 @@ def place_of_roles(mount: Mount, role: str, into: str, namespace: str) -> Place:
     if not found:
         why = f"a role can only be restored below {AUTH}"
         raise ConfigurationError(f"restore into {into}", why, hint=f"write --into {AUTH}METHOD/{folder}")
-    hint = f"enable and configure a method of the type {mount.type} there; browse shows the backup's settings"
+    hint = f"enable a method of the type {mount.type} there" if into else place.hint
     return place._replace(namespace=f"{above}/"[1:], name=place.name.lower(), hint=hint)
 
 

@@ -39,21 +39,27 @@ def living_item(
     return Item(name, fields, settings, created, ends, note="; ".join(notes))
 
 
-def engine_settings(text: bytes) -> str:
-    """What is set in the decrypted configuration of a versioned engine, as `bao write` takes it."""
+def engine_config(text: bytes) -> dict[str, Any] | None:
+    """The decrypted configuration of a versioned engine, as the API returns it. None for another form."""
     try:
         fields = read_message(text)
-        lifetime = number_field(read_message(bytes_field(fields, 3)), 1)
+        seconds = number_field(read_message(bytes_field(fields, 3)), 1)
     except NotProtobufError:
-        return ""
-    settings = {
+        return None
+    minutes = f"{seconds // 3600}h" * (seconds >= 3600) + f"{seconds // 60 % 60}m" * (seconds >= 60)
+    return {
         "max_versions": number_field(fields, 1),
-        "cas_required": number_field(fields, 2) and "true",
+        "cas_required": bool(number_field(fields, 2)),
         # A negative time forbids lifetimes. It is stored in two's complement.
-        "delete_version_after": lifetime and f"{-1 if lifetime >> 63 else lifetime}s",
-        "metadata_cas_required": number_field(fields, 400) and "true",
+        "delete_version_after": "-1s" if seconds >> 63 else f"{minutes}{seconds % 60}s",
+        "metadata_cas_required": bool(number_field(fields, 400)),
     }
-    return " ".join(f"{name}={value}" for name, value in settings.items() if value)
+
+
+def engine_settings(text: bytes) -> str:
+    """What is set in that configuration, as `bao write` takes it."""
+    settings = (engine_config(text) or {}).items()
+    return " ".join(f"{name}={str(value).lower()}" for name, value in settings if value and value != "0s")
 
 
 def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item:

@@ -42,9 +42,9 @@ def locate(
         raise
 
 
-def check_named(mount: Mount) -> None:
+def check_named(mount: Mount, hint: str = "bao-backup secrets list --raw shows its storage entries") -> None:
     """Raise ConfigurationError unless this is a KV engine, or the policies."""
     if not (mount.is_kv or mount.is_policies):
         why = f"the engine at {mount.path} is {mount.type}, and only KV engines have named secrets"
-        hint = f"policies are below {POLICIES}; " if mount.type == "system" else ""
-        raise ConfigurationError("read secrets", why, hint=f"{hint}--raw shows its storage entries")
+        policies = f"policies are below {POLICIES}; " if mount.type == "system" else ""
+        raise ConfigurationError("read secrets", why, hint=policies + hint)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from itertools import chain, groupby, islice
+from itertools import groupby, islice
 
 import msgspec
 
@@ -15,7 +15,7 @@ from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.item import Item
-from bao_backup.core.recovery.plan import Action, Found, Step, decide
+from bao_backup.core.recovery.plan import Action, Found, Presence, Step, decide
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.barrier.spill import Repeatable, Sorter
 from bao_backup.flows.recovery.one import write_unless_changed
@@ -52,6 +52,7 @@ class ManyRestore:
         path: of the folder at the server.
         counts: how many steps of the plan have each action.
         destructive: how many writes of the plan destroy something at the server.
+        kept: how many changed items are never overwritten.
         incomplete: why the backup may lack items, if that is known. Then `write` fails after its writes.
         written: the number of items that are written so far.
         refused: the first items that were to be written and are not, each with the reason as its note.
@@ -63,16 +64,18 @@ class ManyRestore:
         self._context = context
         #: Name -> its row. A name that the server has is there once more, without a row.
         self._rows = Sorter(aes)
-        #: Name -> the item and what was found, for those that are written.
+        #: Stage and name -> the item and what was found, for those that are written.
         self._writes = Sorter(aes)
         self._reported = context.clock.monotonic()
         self._refusals = 0
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0)
         self.destructive = 0
         self.incomplete = ""
-        #: The writes of items that restrict, and the first such item that cannot be restored.
-        self._restrictions: list[tuple[Item, Found]] = []
-        self._unreadable_restriction = ""
+        self.kept = 0
+        #: What an item guards that is not restored -> its stage.
+        self._blocked: dict[str, int] = {}
+        #: The first item that was to be overwritten, and never is.
+        self._not_replaced = ""
         self.written = 0
         self.refused: list[Step] = []
 
@@ -93,12 +96,14 @@ class ManyRestore:
                 notes += [found.loss, found.warning, item.note]
                 self.destructive += bool(found.loss)
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
-            if item.restricts and item.unreadable:
-                self._unreadable_restriction = item.name
-            if found is not None and action.writes and item.restricts:
-                self._restrictions.append((item, found))
+            if item.unreadable:
+                self._block(item)
             elif action.writes:
-                self._writes.add(name, msgspec.json.encode((item, found)))
+                self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
+            elif found is not None and found.presence is Presence.KEPT:
+                self.kept += 1
+                if overwrite and not self._not_replaced:
+                    self._not_replaced = f"{self._destination.path(item.name)}: {found.note}"
             compared += 1
             self._report(f"{compared:,} compared with the server")
 
@@ -121,11 +126,7 @@ class ManyRestore:
 
     def check_rights(self) -> None:
         """Raise SecretNotWrittenError if the token lacks a right for any write of the plan."""
-        needed = (
-            right
-            for write in chain(self._restrictions, self._each_write())
-            for right in self._destination.rights(*write)
-        )
+        needed = (right for write in self._each_write() for right in self._destination.rights(*write))
         named, count = list[str](), 0
         while rights := [*dict.fromkeys(islice(needed, _RIGHTS_AT_ONCE))]:
             self._context.cancellation.raise_if_cancelled()
@@ -140,14 +141,14 @@ class ManyRestore:
             )
 
     def write(self) -> None:
-        """Carry out the plan. An item that the server refuses stops the others only if it restricts.
+        """Carry out the plan. An item that the server refuses stops only those that it guards.
 
         Raises SecretNotWrittenError at the end if an item that was alive in the backup is left out.
         """
         try:
-            in_parallel(self._write, self._restrictions, self._count, self._context.cancellation)
-            if not (self._refusals or self._unreadable_restriction):
-                in_parallel(self._write, self._each_write(), self._count, self._context.cancellation)
+            for _, stage in groupby(self._each_write(), lambda write: write[0].stage):
+                writes = (write for write in stage if not self._is_blocked(write[0]))
+                in_parallel(self._write, writes, self._count, self._context.cancellation)
         except BaoBackupError as error:
             hint = f"{self._done}; {_AGAIN}"
             raise type(error)(error.doing, error.why, hint=hint) from None
@@ -159,6 +160,11 @@ class ManyRestore:
         if unreadable := self.counts[Action.UNREADABLE]:
             why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; try another backup for the rest")
+        if self._not_replaced:
+            raise SecretNotWrittenError(doing, self._not_replaced, hint=self._done)
+        if left_out := self.counts[Action.LEFT_OUT]:
+            why = f"the plan leaves out {count_in_words(left_out, 'item')}, as its notes say"
+            raise SecretNotWrittenError(doing, why, hint=f"{self._done}; bao-backup browse shows the rest")
         if self.incomplete:
             raise SecretNotWrittenError(
                 doing, self.incomplete, hint=f"{self._done}; try the backup before it"
@@ -168,12 +174,19 @@ class ManyRestore:
     def _done(self) -> str:
         return f"{self.written:,} of {self.to_write:,} are written"
 
+    def _block(self, item: Item) -> None:
+        self._blocked[item.guards] = min(item.stage, self._blocked.get(item.guards, item.stage))
+
+    def _is_blocked(self, item: Item) -> bool:
+        return any(item.stage > stage and item.name.startswith(path) for path, stage in self._blocked.items())
+
     def _write(self, write: tuple[Item, Found]) -> str:
         return write_unless_changed(self._destination, *write)
 
     def _count(self, write: tuple[Item, Found], refusal: str) -> None:
         if refusal:
             item, found = write
+            self._block(item)
             path = self._destination.path(item.name)
             self._context.reporter.report(f"warning: {printable(path)} is not restored: {refusal}")
             self._refusals += 1

@@ -38,10 +38,17 @@ def read_item(
 
 
 def read_items(
-    source: SnapshotSource, keyrings: Keyrings, mount: Mount, folder: str, warn: Callable[[str], None]
+    source: SnapshotSource,
+    keyrings: Keyrings,
+    mount: Mount,
+    folder: str,
+    warn: Callable[[str], None],
+    *,
+    enable: bool = False,
 ) -> Iterator[Item]:
     """The items below a folder of a KV engine or of the policies. The whole backup is verified first.
 
+    With `enable`, the engine may be empty, and its own settings are restored elsewhere.
     Raises SecretNotInBackupError if there is none, and the errors of `raise_for_gaps`.
     """
     name, gaps = folder.removesuffix("/"), Gaps()
@@ -55,13 +62,15 @@ def read_items(
     first = [each.name for each in islice(listed, 2)]
     if first in ([], [name]):
         raise_for_gaps(source, gaps, doing)
+        if enable and not name:
+            return iter(())
         if first:
             raise SecretNotInBackupError(doing, "it is no folder", hint="leave out --recursive")
         hint = "bao-backup secrets history finds the backups that have it"
         raise SecretNotInBackupError(doing, "the backup has nothing there", hint=hint)
     if first[0] == name and not folder.endswith("/"):
         warn(f"warning: {mount.full_path}{name} itself is not in the folder; restore it without --recursive")
-    if mount.version == 2 and not name:
+    if mount.version == 2 and not (name or enable):
         _warn_of_configuration(source, keyrings, mount, warn)
     taken, now = taken_at(source), source.context.clock.now()
     return (
@@ -80,7 +89,8 @@ def _warn_of_configuration(
     for record in read_records(source, {mount.folder + b"config"}):
         if settings := engine_settings(keyrings.decrypt(*record) or b""):
             warn(
-                f"warning: the engine's own settings are not restored; {mount.full_path}config had {settings}"
+                f"warning: the engine's own settings are not restored without --enable; "
+                f"{mount.full_path}config had {settings}"
             )
 
 

@@ -1,4 +1,4 @@
-"""Writes single items of a backup into a running server: secrets and policies.
+"""Writes single items of a backup into a running server: secrets, policies, roles, keys and mounts.
 
-Nothing here deletes, and no error quotes the server, which may repeat a secret. Start with `destinations`.
+Nothing here deletes, and no error repeats a secret. Start with `destinations` and `kind`.
 """

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 import msgspec
 
@@ -15,7 +15,7 @@ from bao_backup.core.recovery.place import Place
 from bao_backup.ports.recovery import Destination
 
 
-class _Engine(msgspec.Struct):
+class Engine(msgspec.Struct):
     """An engine, as the server describes it."""
 
     path: str
@@ -32,29 +32,8 @@ def find_destination(
     """
     if place.policies:
         return PolicyFolder(session, place.policies, place.folder.removeprefix(place.policies))
-    doing, path = (
-        f"find the engine of {place.path} at {session.address}",
-        place.path.removeprefix(place.namespace),
-    )
-    reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
-    missing = SecretNotWrittenError(
-        doing, f"there is no KV engine at {place.engine or place.path}", hint=place.hint
-    )
-    if reply.status == 403 and "preflight" in reply.errors():
-        raise SecretNotWrittenError(doing, f"{missing.why}, or the token has no right there", hint=place.hint)
-    if reply.status != 200:
-        raise session.refused(doing, reply, f"a right on {place.path}")
-    try:
-        found = msgspec.convert(reply.decode().get("data"), _Engine)
-    except msgspec.ValidationError:
-        raise SecretNotWrittenError(doing, NO_SERVER) from None
-    engine = place.namespace + found.path
-    if not f"{place.path}/".startswith(engine) and found.path.startswith(place.namespace):
-        engine = found.path  # an engine of a namespace below the asked one has its whole path
-    if found.type not in KV_TYPES or place.engine not in ("", engine):
-        raise missing
-    if not place.folder.startswith(engine):
-        raise SecretNotWrittenError(doing, "it names an engine, and no secret", hint=f"write {engine}")
+    found = find_engine(session, place, KV_TYPES, "KV")
+    engine = found.path
     folder = place.folder.removeprefix(engine)
     version = 2 if (found.options or {}).get("version") == "2" else 1
     if version != place.version:
@@ -67,3 +46,33 @@ def find_destination(
     if version == 2:
         return VersionedFolder(session, engine, folder, overwrite=overwrite, blind=bool(place.name))
     return PlainFolder(session, engine, folder)
+
+
+def find_engine(session: Session, place: Place, types: Collection[str], what: str) -> Engine:
+    """The engine at this place, with its whole path. Raises SecretNotWrittenError for another type."""
+    if session.is_absent(place.path):
+        return Engine(place.engine, next(iter(types)), {"version": str(place.version)})
+    doing, path = (
+        f"find the engine of {place.path} at {session.address}",
+        place.path.removeprefix(place.namespace),
+    )
+    reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
+    missing = SecretNotWrittenError(
+        doing, f"there is no {what} engine at {place.engine or place.path}", hint=place.hint
+    )
+    if reply.status == 403 and "preflight" in reply.errors():
+        raise SecretNotWrittenError(doing, f"{missing.why}, or the token has no right there", hint=place.hint)
+    if reply.status != 200:
+        raise session.refused(doing, reply, f"a right on {place.path}")
+    try:
+        found = msgspec.convert(reply.decode().get("data"), Engine)
+    except msgspec.ValidationError:
+        raise SecretNotWrittenError(doing, NO_SERVER) from None
+    engine = place.namespace + found.path
+    if not f"{place.path}/".startswith(engine) and found.path.startswith(place.namespace):
+        engine = found.path  # an engine of a namespace below the asked one has its whole path
+    if found.type not in types or place.engine not in ("", engine):
+        raise missing
+    if not place.folder.startswith(engine):
+        raise SecretNotWrittenError(doing, "it names an engine, and no secret", hint=f"write {engine}")
+    return Engine(engine, found.type, found.options)

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.session import Session
-from bao_backup.core.recovery.plan import Right
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import Found, Right
+from bao_backup.ports.recovery import Destination
 
 
 class ServerFolder:
@@ -44,6 +47,37 @@ class ServerFolder:
                     folders.append(folder + key)
                 else:
                     yield folder + key
+
+
+class Folders(ServerFolder):
+    """Several folders as one `Destination`. Each item's name begins with its folder."""
+
+    def __init__(self, session: Session, engine: str, folders: Mapping[str, Destination]) -> None:
+        super().__init__(session, engine, "")
+        self._folders = folders
+
+    def names(self) -> Iterator[str]:
+        """The names in all of them."""
+        return (prefix + name for prefix, folder in self._folders.items() for name in folder.names())
+
+    def look(self, item: Item) -> Found:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.look(inner)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.rights(inner, found)
+
+    def write(self, item: Item, found: Found) -> str:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.write(inner, found)
+
+    def _find(self, item: Item) -> tuple[Destination, Item]:
+        prefix = max((each for each in self._folders if item.name.startswith(each)), key=len)
+        return self._folders[prefix], replace(item, name=item.name.removeprefix(prefix))
 
 
 def digest_of(fields: Mapping[str, Any]) -> str:

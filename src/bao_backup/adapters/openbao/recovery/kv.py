@@ -62,13 +62,16 @@ class VersionedFolder(ServerFolder):
         folder: what stands before each name in the engine.
         overwrite: whether metadata that the server has is replaced.
         blind: write each value without comparing it, which needs no right to read it.
+
+    Attributes:
+        config: the settings of the engine, if they are known.
     """
 
     def __init__(self, session: Session, engine: str, folder: str, *, overwrite: bool, blind: bool) -> None:
         super().__init__(session, engine, folder)
         self._overwrite = overwrite
         self._blind = blind
-        self._config = self._read_config()
+        self.config = self._read_config()
 
     def names(self) -> Iterator[str]:
         """The names of all secrets, also of deleted ones."""
@@ -79,7 +82,7 @@ class VersionedFolder(ServerFolder):
         path = self._api("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
         held = self._held(item) if metadata and metadata.current_version else Held.NOTHING
-        config = self._config
+        config = self.config
         if config and metadata and metadata.recoverable and held is not Held.SAME:
             config = self._read_config()  # the limit may have been lowered since the plan
         return compare(item, metadata, held, config, overwrite=self._overwrite)

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any
-
-from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder
 from bao_backup.adapters.openbao.recovery.roles import RoleFolder
@@ -93,34 +91,3 @@ def folders_of(session: Session, engine: str, kind: str) -> dict[str, RoleFolder
     elif kind == "jwt":
         found[CEL_ROLES] = RoleFolder(session, engine, kind, CEL_ROLES)
     return found
-
-
-class Folders(ServerFolder):
-    """Several folders of one mount as one `Destination`. Each item's name begins with its folder."""
-
-    def __init__(self, session: Session, engine: str, folders: Mapping[str, RoleFolder | CrlFolder]) -> None:
-        super().__init__(session, engine, "")
-        self._folders = folders
-
-    def names(self) -> Iterator[str]:
-        """The names in all of them."""
-        return (prefix + name for prefix, folder in self._folders.items() for name in folder.names())
-
-    def look(self, item: Item) -> Found:
-        """As its folder."""
-        folder, inner = self._find(item)
-        return folder.look(inner)
-
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """As its folder."""
-        folder, inner = self._find(item)
-        return folder.rights(inner, found)
-
-    def write(self, item: Item, found: Found) -> str:
-        """As its folder."""
-        folder, inner = self._find(item)
-        return folder.write(inner, found)
-
-    def _find(self, item: Item) -> tuple[RoleFolder | CrlFolder, Item]:
-        prefix = next(each for each in self._folders if item.name.startswith(each))
-        return self._folders[prefix], replace(item, name=item.name.removeprefix(prefix))

@@ -44,6 +44,7 @@ class Session:
 
     Attributes:
         address: the leader's.
+        absent: the paths of the mounts and namespaces that are yet to be created. Reads find nothing there.
     """
 
     def __init__(self, settings: ServerAccess, token: str = "") -> None:
@@ -52,6 +53,7 @@ class Session:
         self._leader = LeaderSession.certain(settings)
         self._client = Client(connect=self._connect, keep=_IDLE)
         self.address = self._leader.address
+        self.absent: set[str] = set()
         #: After a rate limit, calls take turns. Otherwise the others would use up the quota while one waits.
         self._limited = False
         self._turn = threading.Lock()
@@ -66,27 +68,35 @@ class Session:
         """Close the open connections."""
         self._client.close()
 
-    def read(self, path: str, *, optional: bool = False) -> dict[str, Any] | None:
+    def is_absent(self, path: str) -> bool:
+        """Whether the path is in a mount or namespace that is yet to be created."""
+        return path.startswith(tuple(self.absent))
+
+    def read(self, path: str, *, optional: bool = False, unset: bool = False) -> dict[str, Any] | None:
         """The data at a path. None if there is nothing.
 
-        An `optional` path may also be unknown to the server, or denied to the token.
-        Raises SecretNotWrittenError.
+        An `optional` path may also be unknown to the server, or denied to the token. With `unset`, the
+        server answers 400 if there is nothing. Raises SecretNotWrittenError.
         """
-        return self._get("read", path, "", optional=optional)
+        return self._get("read", path, "", optional=optional, unset=unset)
 
     def list(self, path: str, *, optional: bool = False) -> Sequence[str]:
         """The keys in a folder. `optional` and the errors are as for `read`."""
         keys = (self._get("list", path, "?list=true", optional=optional) or {}).get("keys") or ()
         return [key for key in keys if isinstance(key, str)]
 
-    def post(self, path: str, body: Mapping[str, Any]) -> str:
+    def post(self, path: str, body: Mapping[str, Any], *, secrets: Sequence[str] | None = None) -> str:
         """Send one write, once. Returns why the server refused this one, or "".
 
+        With `secrets`, which are all that the body has, the reason quotes the server without them.
         Raises SecretNotWrittenError if it takes no write now, and SecretWriteUnknownError if it is not known
         whether it took this one.
         """
         doing = f"write {path} at {self.address}"
-        return self.judge(doing, path, self.call(doing, "POST", path, body))
+        reply = self.call(doing, "POST", path, body)
+        if reply.status == 400 and secrets is not None:
+            return f"the server answers {reply.describe(tuple(secrets))}"
+        return self.judge(doing, path, reply)
 
     def judge(self, doing: str, path: str, reply: Reply) -> str:
         """What `post` makes of the answer to a write."""
@@ -146,20 +156,26 @@ class Session:
         if reply.status == 403:
             why = f"the token may not do that: it needs {needed}"
             return SecretNotWrittenError(doing, why, hint="secrets restore --help names all permissions")
+        if reply.status == 404:
+            hint = "--enable creates one that the backup has"
+            return SecretNotWrittenError(doing, "there is no such engine or namespace", hint=hint)
         known = {
             200: NO_SERVER,
-            404: "there is no such engine or namespace",
             429: "a rate limit has refused it for too long",
             503: "the server or the namespace is sealed",
         }
         return SecretNotWrittenError(doing, known.get(reply.status, f"it answers {reply.status}"))
 
     def _get(
-        self, capability: str, path: str, query: str, *, optional: bool = False
+        self, capability: str, path: str, query: str, *, optional: bool = False, unset: bool = False
     ) -> dict[str, Any] | None:
+        if self.is_absent(path):
+            return None
         doing = f"{capability} {path} at {self.address}"
         reply = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
-        if optional and reply.status in (403, 404) and not is_unknown_token(reply):
+        if (unset and reply.status == 400) or (
+            optional and reply.status in (403, 404) and not is_unknown_token(reply)
+        ):
             return None
         answer = read_data(reply.body) if reply.status in (200, 404) else None
         if answer is not None and reply.status == 404 and not answer.get("errors"):

@@ -66,6 +66,11 @@ def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
         if restore.to_write:
             confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
         restore.write()
+        if restore.written:
+            with opened.reporter.aside():
+                print_message(
+                    "if a backup has shrunk by the loss, retention still waits for bao-backup accept"
+                )
         outcome = f"{restore.written:,} restored" if restore.written else "nothing to restore"
     if options.output != "json":
         with opened.reporter.aside():
@@ -83,7 +88,11 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
     print_message(f"the plan: {counts}")
     if restore.destructive:
         print_message(f"warning: writes that destroy something, as their notes say: {restore.destructive:,}")
-    if changed := restore.counts[Action.CHANGED]:
+    if restore.kept:
+        print_message(
+            f"warning: keys that differ and are never replaced, as their notes say: {restore.kept:,}"
+        )
+    if changed := restore.counts[Action.CHANGED] - restore.kept:
         print_message(
             f"what is changed stays as it is at the server ({changed:,}); --overwrite restores it, too"
         )

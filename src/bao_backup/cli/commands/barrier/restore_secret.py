@@ -25,7 +25,7 @@ Examples:
   bao-backup secrets restore ./vault.snap secret/app/db --unseal-keys -
   bao-backup secrets restore ./vault.snap secret/app/ --recursive \\
     --unseal-keys - --into secret/app-monday/ --dry-run
-  bao-backup secrets restore ./vault.snap auth/approle/role/web \\
+  bao-backup secrets restore ./vault.snap transit/ --recursive --enable \\
     --unseal-keys -
   bao-backup secrets restore --config clusters.yaml latest \\
     sys/policies/acl/app --unseal-keys keys.txt \\
@@ -42,6 +42,14 @@ The token needs these permissions; list only with --recursive:
                  auth/METHOD/certs/NAME read, update, list
                  .../crls/NAME          read, update, list, if it had any
                  .../cel/role/NAME      read, update, list, if it had any
+  transit        ENGINE/keys/NAME       read, list
+                 ENGINE/restore/NAME    update
+                 ENGINE/config/keys, ENGINE/cache-config: read, update
+  --enable       sys/mounts, sys/auth   read, also for a namespace
+                 sys/mounts/ENGINE      update
+                 sys/auth/METHOD        update, sudo; .../tune: also read
+                 sys/namespaces/NAME    read, update
+                 MOUNT/config           create, read, update
   all            sys/capabilities-self  update, as in the default policy
 With a document, --to and --token-file are required: your shell may be for
 another cluster.
@@ -65,6 +73,7 @@ another cluster.
 @click.option(
     "--into", metavar="PATH", default="", help="Write to this path. A leading / starts at the root namespace."
 )
+@click.option("--enable", is_flag=True, help="Enable a missing engine, auth method or namespace again.")
 @click.option("--dry-run", is_flag=True, help="Show what would be written, and stop.")
 @server_binary_option
 @server_options("--to")
@@ -80,25 +89,27 @@ def restore_command(  # noqa: PLR0913 - its options
     recursive: bool,
     overwrite: bool,
     into: str,
+    enable: bool,
     server_binary: Path | None,
     server: ServerOptions,
     **flags: Any,
 ) -> None:
-    """Restore a secret, a policy, a role or a folder of them into a running server.
+    """Restore secrets, policies, roles, keys or engines into a running server.
 
     The command first shows what it will write, by names and versions. In an engine with versions it adds
     new versions, with their metadata, and names each old version that this destroys. It leaves alone what
     somebody changes meanwhile. After an interruption, the same command goes on.
 
     Roles of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway server, as `browse`
-    starts it. An AppRole gets its role id back. Secret ids and passwords are not restorable.
+    starts it. An AppRole gets its role id back. Secret ids and passwords are not restorable. A key
+    that the server has is never replaced. The path of a namespace restores all that is in it.
     """
     from bao_backup.executor.item_restore import ItemRequest, ItemRestore
 
     if opening.backups.config is not None:
         _refuse_shell(server, namespace)
     access = select_login(require_connection(server, os.environ), server, os.environ, Path.home())
-    request = ItemRequest(path, recursive, overwrite, into, version or 0, namespace)
+    request = ItemRequest(path, recursive, overwrite, into, version or 0, namespace, enable)
     with closing(ItemRestore(request, access)) as items, opening.open(what) as opened:
         warn = warner(opened)
         warn(f"the leader is {items.address}")

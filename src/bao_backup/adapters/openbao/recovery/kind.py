@@ -1,0 +1,214 @@
+"""The interface of a kind of engine: its parts are listed, read, compared and written.
+
+A kind is one file in `kinds`. No note, refusal or error may hold a private key or a password.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple, Protocol
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.barrier.kv import read_data
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.recovery.item import Item, Stage, same_value
+from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
+
+
+class StoredEngine(Protocol):
+    """An engine or auth method in the backup. Each call reads the backup again, up to the engine."""
+
+    mount: Mount
+
+    def records(self, folder: str) -> Iterator[tuple[str, bytes]]:
+        """The opened records in a storage folder, such as "policy/", sorted. Empty for an unreadable one."""
+        ...
+
+    def record(self, name: str) -> bytes | None:
+        """One opened record. Empty if it is unreadable, None if there is none."""
+        ...
+
+    def served(self) -> Session:
+        """A root session with a throwaway server that has the backup. The first call starts it."""
+        ...
+
+
+class Part(ServerFolder, ABC):
+    """A folder of an engine's API, such as "keys/", or a single path, such as "config/ca".
+
+    It is a `Destination` that also loads its items. The item of a single path has the name "". While the
+    engine is not enabled yet, the session's reads find nothing. `look` runs again before such a write.
+    """
+
+    #: When its items are written. One that is not restored stops the engine's later stages.
+    stage: int = Stage.ITEM
+    #: Whether it comes along with each other part: always, or with --enable.
+    always = with_enable = False
+
+    @property
+    def prefix(self) -> str:
+        """Its path in the engine."""
+        return self._folder
+
+    def names(self) -> Iterator[str]:
+        """The names at the server."""
+        return iter(self._session.list(self.path("")) if self.prefix.endswith("/") else ())
+
+    @abstractmethod
+    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
+        """The backup's item of this name, or all for None. They are consumed once, and may be lazy."""
+
+    @abstractmethod
+    def look(self, item: Item) -> Found:
+        """See `Destination`."""
+
+    @abstractmethod
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """See `Destination`."""
+
+    @abstractmethod
+    def write(self, item: Item, found: Found) -> str:
+        """See `Destination`."""
+
+
+class Kind(NamedTuple):
+    """What is restorable of one type of engine."""
+
+    #: Its parts, given the session and the engine's path with its namespace.
+    parts: Callable[[Session, str], Sequence[Part]]
+    #: The beginning of a storage path -> what it breaks that those records do not come back; "" if nothing.
+    #: The plan of a whole engine counts them, and names any other record as left out.
+    records: Mapping[str, str]
+
+
+def unknown_form(name: str) -> Item:
+    """The item for a record that is not understood."""
+    return Item(name, absent="its record has an unknown form", unreadable=True)
+
+
+class Fields(Part):
+    """Objects that the API takes as it returns them, such as roles. They are read from a throwaway server."""
+
+    #: Fields that the API takes and does not return as they are. They are neither compared nor shown.
+    hidden: frozenset[str] = frozenset()
+    #: The capability for a new one. Servers ask for `update` where a path has no existence check.
+    creates = "update"
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
+        """By the API."""
+        session, folder = backup.served(), backup.mount.full_path + self.prefix
+        for each in session.list(folder):
+            if name in (None, each):
+                fields = session.read(folder + each)
+                yield Item(each, fields) if fields else unknown_form(each)
+
+    def look(self, item: Item) -> Found:
+        """Compare each field."""
+        fields = self.read(item.name)
+        if fields is None:
+            return Found(Presence.MISSING)
+        state = {"digest": digest_of(fields), "set": sorted(name for name in fields if _is_set(fields[name]))}
+        if changed := self.differing(item, fields):
+            return Found(
+                Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server", loss=REPLACED
+            )
+        return Found(Presence.SAME, state)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """One right on its path."""
+        return [Right(self.path(item.name), "update" if found.state else self.creates)]
+
+    def write(self, item: Item, found: Found) -> str:
+        """Send it, and read it back: servers ignore unknown fields."""
+        secrets = [value for name in self.hidden for value in _texts(item.data.get(name))]
+        if refusal := self._session.post(self.path(item.name), self.body(item, found), secrets=secrets):
+            return refusal
+        changed = self.differing(item, self.read(item.name) or {})
+        return f"the server has stored it with other {', '.join(changed)}" if changed else ""
+
+    def read(self, name: str) -> dict[str, Any] | None:
+        """The server's fields. None if it has no such object."""
+        return self._session.read(self.path(name))
+
+    def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
+        """What is sent."""
+        return {name: value for name, value in item.data.items() if value is not None}
+
+    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+        """The backup's fields that the server has otherwise. An empty field equals a missing one."""
+        pairs = ((name, item.data[name], fields.get(name)) for name in sorted(item.data.keys() - self.hidden))
+        return [
+            name
+            for name, ours, theirs in pairs
+            if (_is_set(ours) or _is_set(theirs)) and not same_value(ours, theirs)
+        ]
+
+
+class Setting(Fields):
+    """One path of an engine's configuration, read from its record. While it is empty, it counts as missing.
+
+    Args:
+        session: the server.
+        engine: the path of the engine with its namespace.
+        path: in the engine's API.
+        record: in its storage, if that differs.
+        renamed: a field of the record -> its name in the API.
+        hidden: see `Fields`.
+    """
+
+    stage: int = Stage.RESTRICTION
+    with_enable = True
+
+    def __init__(
+        self,
+        session: Session,
+        engine: str,
+        path: str,
+        *,
+        record: str = "",
+        renamed: Mapping[str, str] | None = None,
+        hidden: Iterable[str] = (),
+    ) -> None:
+        super().__init__(session, engine, path)
+        self._record, self._renamed, self.hidden = record or path, renamed or {}, frozenset(hidden)
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:  # noqa: ARG002 - it has no names
+        """Nothing if it was never written."""
+        if (text := backup.record(self._record)) is None:
+            return []
+        fields = self.decode(text)
+        return [unknown_form("") if fields is None else Item("", fields)]
+
+    def decode(self, text: bytes) -> dict[str, Any] | None:
+        """The API's fields in the record. None for an unknown form."""
+        fields = read_data(text)
+        return fields and {self._renamed.get(name, name): value for name, value in fields.items()}
+
+    def look(self, item: Item) -> Found:
+        """A new engine answers with empty settings."""
+        found = super().look(item)
+        unset = found.presence is Presence.DIFFERENT and not found.state["set"]
+        return replace(found, presence=Presence.MISSING, note="", loss="") if unset else found
+
+    def body(self, item: Item, found: Found) -> dict[str, Any]:
+        """Servers refuse some of the zeros that they store, so a zero is sent only to reset a field."""
+        there = found.state.get("set", ())
+        return {
+            name: value
+            for name, value in super().body(item, found).items()
+            if value is False or _is_set(value) or name in there
+        }
+
+
+def _is_set(value: Any) -> bool:
+    return bool(value) and value != "0s"
+
+
+def _texts(value: Any) -> list[str]:
+    if isinstance(value, dict):
+        return [text for each in value.values() for text in _texts(each)]
+    return [value] if isinstance(value, str) and value else []

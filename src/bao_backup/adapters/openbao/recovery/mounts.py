@@ -1,0 +1,116 @@
+"""Enables engines, auth methods and namespaces in a running server. What exists is left as it is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.recovery.folder import Folders, ServerFolder
+from bao_backup.adapters.openbao.recovery.kind import Setting
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.barrier.mounts import POLICIES, Mount
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.recovery.roles import AUTH, is_auth
+
+#: In the state of an item whose engine or namespace the plan creates.
+_NEW = "new"
+#: In a name, it sets a mount's configuration apart from a secret that is called "config".
+APART = "\0"
+
+
+def type_at_server(session: Session, mount: Mount) -> str:
+    """The type of what is enabled at a mount's path. Empty if nothing is."""
+    table = session.read(f"{mount.namespace}sys/{'auth' if is_auth(mount) else 'mounts'}") or {}
+    return str(table.get(mount.path.removeprefix(AUTH), {}).get("type", "")).removeprefix("ns_")
+
+
+def has_namespace(session: Session, item: Item) -> bool:
+    """Whether the namespace of a `namespace_item` exists. Raises SecretNotWrittenError if it is going."""
+    found = session.read(item.name)
+    if found and found.get("tainted"):
+        why = "the server is still deleting it"
+        raise SecretNotWrittenError(f"restore {item.guards}", why, hint="try again when it is gone")
+    return found is not None
+
+
+class Enabling(ServerFolder):
+    """The one call that creates a mount or a namespace. Its item `guards` what it creates."""
+
+    def __init__(self, session: Session, item: Item, *, sudo: bool = False) -> None:
+        super().__init__(session, "", item.name)
+        self._sudo = sudo
+        session.absent.add(item.guards)
+
+    def names(self) -> Iterator[str]:
+        """None."""
+        return iter(())
+
+    def look(self, item: Item) -> Found:  # noqa: ARG002 - the port's
+        """Only what is missing has such an item."""
+        return Found(Presence.MISSING)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
+        """An auth method needs `sudo`."""
+        return [Right(self.path(""), each) for each in ("update", "sudo")[: 1 + self._sudo]]
+
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
+        """The server refuses a mount whose path is in use."""
+        refusal = self._session.post(self.path(""), item.data, secrets=())
+        if not refusal:
+            self._session.absent.discard(item.guards)
+        return refusal
+
+
+class Lockout(Setting):
+    """The user lockout of an auth method, at the path that tunes it."""
+
+    def read(self, name: str) -> dict[str, Any] | None:
+        """Only the fields of the lockout."""
+        method = self.path(name).removesuffix("tune").replace("sys/auth/", AUTH, 1)
+        fields = None if self._session.is_absent(method) else super().read(name)
+        return {
+            key: value for key, value in (fields or {}).items() if key.startswith("user_lockout_")
+        } or None
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
+        """As for enabling."""
+        return [Right(self.path(""), each) for each in ("update", "sudo")]
+
+    def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - the port's
+        """The API takes them nested, and numbers as text."""
+        fields = {name.removeprefix("user_"): value for name, value in item.data.items()}
+        return {"user_lockout_config": {k: v if isinstance(v, bool) else str(v) for k, v in fields.items()}}
+
+
+class Tree(Folders):
+    """Several mounts as one `Destination`. Names are whole paths, and mounts may not be enabled yet."""
+
+    def path(self, name: str) -> str:
+        """The name, for people."""
+        return name.replace(APART, "")
+
+    def look(self, item: Item) -> Found:
+        """What a new mount has is known only after it is enabled."""
+        found = super().look(item)
+        if self._session.is_absent(item.name):
+            return replace(found, state=found.state | {_NEW: True}, guarded=True)
+        return found
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """As its folder."""
+        state = {name: value for name, value in found.state.items() if name != _NEW}
+        return super().rights(item, replace(found, state=state))
+
+    def write(self, item: Item, found: Found) -> str:
+        """In a new mount, replace nothing but the default policy, with which a namespace starts."""
+        if _NEW in found.state:
+            found = super().look(item)
+            if found.presence is Presence.SAME:
+                return ""
+            if found.presence is not Presence.MISSING and not item.name.endswith(f"/{POLICIES}default"):
+                return CONFLICT
+        return super().write(item, found)

@@ -1,0 +1,65 @@
+"""Turns the stored entry of an engine or auth method into the requests that enable it again."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.recovery.item import Item, Stage
+from bao_backup.core.recovery.roles import is_auth
+
+#: The stored number of a token type -> its name. 0 is the default.
+_TOKEN_TYPES = {1: "service", 2: "batch", 3: "default-service", 4: "default-batch"}
+_LOCKOUT = "user_lockout_config"
+#: A stored field of the lockout -> its name when it is read by the API.
+_LOCKOUT_FIELDS = {
+    "lockout_threshold": "user_lockout_threshold",
+    "lockout_duration": "user_lockout_duration",
+    "lockout_counter_reset": "user_lockout_counter_reset_duration",
+    "disable_lockout": "user_lockout_disable",
+}
+_NEW_METHOD = (
+    "its tokens stay revoked, and it gets a new accessor: logins match no old entity or group, so they lack "
+    "those policies, and MFA rules, disabled entities and policy templates that name the old one do not apply"
+)
+_NANO = 10**9
+
+
+def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
+    """The item that enables a mount. Its name is the path of that call."""
+    config = {name: value for name, value in entry["config"].items() if value and name != _LOCKOUT}
+    for name in config.keys() & {"default_lease_ttl", "max_lease_ttl"}:
+        config[name] = f"{config[name] // _NANO}s"
+    if "token_type" in config:
+        config["token_type"] = _TOKEN_TYPES.get(config["token_type"], config["token_type"])
+    body = {name: value for name, value in entry.items() if value} | {"type": mount.type, "config": config}
+    what = f"enables the {mount.type} {'auth method' if is_auth(mount) else 'engine'}, tuned as it was"
+    lost = _NEW_METHOD if is_auth(mount) else "" if mount.is_kv else "leases from before do not come back"
+    note = "; ".join(filter(None, (what, lost)))
+    return Item(mount_call(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
+
+
+def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
+    """The lockout of an auth method, which only a later call can set. None if it has the server's."""
+    stored = entry["config"].get(_LOCKOUT)
+    if not stored:
+        return None
+    fields = {new: stored[old] for old, new in _LOCKOUT_FIELDS.items() if old in stored}
+    fields = {name: value // _NANO if name.endswith("duration") else value for name, value in fields.items()}
+    return Item(f"{mount_call(mount)}/tune", fields, stage=Stage.RESTRICTION, guards=mount.full_path)
+
+
+def mount_call(mount: Mount) -> str:
+    """The path that enables a mount, with its namespace."""
+    return f"{mount.namespace}sys/{'' if is_auth(mount) else 'mounts/'}{mount.path[:-1]}"
+
+
+def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
+    """The item that creates a namespace, such as "team/a/". Parents come first."""
+    parent, slash, name = path[:-1].rpartition("/")
+    note = (
+        "creates the namespace; its tokens, leases, entities, groups, MFA rules and quotas do not come back"
+    )
+    body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
+    return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)

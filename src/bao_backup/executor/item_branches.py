@@ -1,0 +1,244 @@
+"""For `secrets restore`: what the backup has below a path of one mount, and where it goes at the server."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import chain
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.recovery.destinations import find_engine
+from bao_backup.adapters.openbao.recovery.folder import Folders
+from bao_backup.adapters.openbao.recovery.kind import Kind, Part
+from bao_backup.adapters.openbao.recovery.logins import folders_of
+from bao_backup.adapters.openbao.recovery.roles import find_method
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.mounts import Mount, decompress
+from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.core.recovery.item import Item, Stage
+from bao_backup.core.recovery.place import place_of
+from bao_backup.core.recovery.roles import (
+    CEL_ROLES,
+    CRLS,
+    ROLE_FOLDERS,
+    ROLE_ID,
+    beside_original,
+    kind_of,
+    place_of_roles,
+    select_role,
+)
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.snapshot.entries import Entry
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.browse import serve_backup
+from bao_backup.flows.barrier.damage import raise_if_damaged
+from bao_backup.flows.barrier.secrets import read_folder, read_records
+from bao_backup.flows.barrier.unseal import Unsealed
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.ports.recovery import Destination
+
+_GONE = "the backup's server lists it, and does not return it"
+
+
+class Branch(NamedTuple):
+    """Items, and the folder at the server that their names are relative to."""
+
+    items: Iterable[Item]
+    destination: Destination
+
+
+class Selection(NamedTuple):
+    """A path in a mount of the backup, with the options of `secrets restore` that bear on it."""
+
+    name: str
+    recursive: bool = True
+    into: str = ""
+    namespace: str = ""
+    #: With --enable, a whole mount may be empty, and each item brings the mount's configuration.
+    enable: bool = False
+
+
+@dataclass
+class Backup:
+    """The opened backup. `stack` ends its throwaway server, and `binary` is that server's program."""
+
+    source: SnapshotSource
+    unsealed: Unsealed
+    binary: Path | None
+    stack: ExitStack
+    warn: Callable[[str], None]
+
+    @cached_property
+    def served(self) -> Session:
+        """A session with the throwaway server, which starts at the first use."""
+        server = self.stack.enter_context(serve_backup(self.source, self.unsealed, self.binary))
+        connection = ConnectionSpec(addresses=(server.address,))
+        access = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN), connect_seconds=30.0)
+        return self.stack.enter_context(closing(Session(access, server.token)))
+
+
+@dataclass
+class OpenEngine:
+    """The `StoredEngine` of a mount."""
+
+    backup: Backup
+    mount: Mount
+
+    def records(self, folder: str) -> Iterator[tuple[str, bytes]]:
+        """The opened records in a storage folder."""
+        top = self.mount.folder + folder.encode()
+        for entry in read_folder(self.backup.source, top):
+            yield entry[0][len(top) :].decode("utf-8", "replace"), self._open(entry)
+
+    def record(self, name: str) -> bytes | None:
+        """One opened record."""
+        found = [*read_records(self.backup.source, {self.mount.folder + name.encode()})]
+        return self._open(found[0]) if found else None
+
+    def served(self) -> Session:
+        """The throwaway server."""
+        return self.backup.served
+
+    def names(self) -> Iterator[str]:
+        """The storage paths of all its records."""
+        top = self.mount.engine_folder
+        return (
+            path[len(top) :].decode("utf-8", "replace") for path, _ in read_folder(self.backup.source, top)
+        )
+
+    def _open(self, entry: Entry) -> bytes:
+        gaps = Gaps()
+        text = gaps.decrypt(self.backup.unsealed.keyrings, *entry)
+        raise_if_damaged(self.backup.source, gaps)
+        return decompress(text or b"")
+
+
+def load_part(stored: OpenEngine, part: Part, name: str | None = None) -> Iterator[Item]:
+    """The items of a part, named by their paths in the engine."""
+    for item in part.load(stored, name):
+        stored.backup.source.context.cancellation.raise_if_cancelled()
+        stage = part.stage if item.stage == Stage.ITEM else item.stage
+        yield replace(item, name=part.prefix + item.name, stage=stage)
+
+
+def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: Selection) -> Branch:
+    """An engine, one of its parts, or one item with the parts that come along."""
+    mount, name = stored.mount, selection.name
+    doing = f"restore {mount.full_path}{name}"
+    place = place_of(
+        mount, name, recursive=selection.recursive, into=selection.into, namespace=selection.namespace
+    )
+    engine = find_engine(session, place, {mount.type}, mount.type).path
+    parts, inner = kind.parts(session, engine), place.path.removeprefix(engine)
+    if not name:
+        if inner:
+            raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"write {engine}")
+        items = chain(*(load_part(stored, part) for part in parts), _account(stored, kind))
+        return Branch(items, Folders(session, engine, {part.prefix: part for part in parts}))
+    part, wanted = _select(parts, name, doing, recursive=selection.recursive)
+    new_name = inner.removeprefix(part.prefix)
+    if not inner.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
+        hint = f"write --into {engine}{part.prefix}{'NAME' if wanted else ''}"
+        raise ConfigurationError(doing, "--into names another kind of path", hint=hint)
+    found = load_part(stored, part, wanted)
+    if (first := next(found, None)) is None:
+        hint = "bao-backup secrets history finds the backups that have it"
+        raise SecretNotInBackupError(
+            f"read {mount.full_path}{name}", "the backup has nothing there", hint=hint
+        )
+    if new_name and new_name != wanted:
+        first = replace(first, name=inner)
+    others = [
+        each
+        for each in parts
+        if each is not part and (each.always or (each.with_enable and selection.enable))
+    ]
+    items = chain([first], found, *(load_part(stored, each) for each in others))
+    return Branch(items, Folders(session, engine, {each.prefix: each for each in (part, *others)}))
+
+
+def _select(parts: Sequence[Part], name: str, doing: str, *, recursive: bool) -> tuple[Part, str | None]:
+    """The part that a path is in, and the name in it. None for a whole folder."""
+    for part in parts:
+        is_folder = part.prefix.endswith("/")
+        if is_folder and name in (part.prefix, part.prefix[:-1]):
+            if not recursive:
+                raise ConfigurationError(doing, "it names a folder", hint="use --recursive")
+            return part, None
+        if name == part.prefix or (is_folder and name.startswith(part.prefix)):
+            if recursive:
+                raise ConfigurationError(doing, "it is no folder", hint="leave out --recursive")
+            return part, name.removeprefix(part.prefix)
+    paths = ", ".join(part.prefix + "NAME" * part.prefix.endswith("/") for part in parts)
+    raise ConfigurationError(doing, "that path is not restorable", hint=f"restorable in this engine: {paths}")
+
+
+def _account(stored: OpenEngine, kind: Kind) -> Iterator[Item]:
+    """Warn of the records that cannot come back. Returns an item for each folder of unknown ones."""
+    known, counts = sorted(kind.records, key=len, reverse=True), Counter[str]()
+    for name in stored.names():
+        counts[next((each for each in known if name.startswith(each)), "".join(name.partition("/")[:2]))] += 1
+    for prefix, count in counts.items():
+        records = count_in_words(count, "record")
+        if prefix not in kind.records:
+            yield Item(
+                prefix, absent=f"{records} of an unknown kind; secrets list --raw shows more", left_out=True
+            )
+        elif consequence := kind.records[prefix]:
+            stored.backup.warn(
+                f"warning: {stored.mount.full_path}{prefix}: {records} cannot come back: {consequence}"
+            )
+
+
+def branch_of_roles(session: Session, stored: OpenEngine, selection: Selection) -> Branch:
+    """The roles of an auth method with what restricts them, by the API of a throwaway server."""
+    mount, name, kind = stored.mount, selection.name, kind_of(stored.mount.type)
+    role = select_role(mount, name, recursive=selection.recursive)
+    place = place_of_roles(mount, role, selection.into, selection.namespace)
+    engine = mount.full_path if session.is_absent(place.path) else find_method(session, place, kind)
+    if not (name or selection.enable):
+        what = f"only the roles of {mount.full_path} are restored; --enable adds its configuration"
+        stored.backup.warn(f"warning: {what}")
+    found, folders, main = _read_roles(stored, role), folders_of(session, engine, kind), ROLE_FOLDERS[kind]
+    if name:
+        found.pop(CEL_ROLES, None)
+    if not found.keys() - {CRLS} and (name or not selection.enable):
+        path = mount.full_path + main
+        hint = f"try an older backup; bao-backup secrets history {path} finds one"
+        raise SecretNotInBackupError(f"read {path}{role}", "the backup has no such role", hint=hint)
+    if place.name != role:
+        item = replace(found[main][0], name=place.name)
+        if ROLE_ID in item.data and (folders[main].read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]:
+            item = beside_original(item, folders[main].path(role))
+        found[main] = [item]
+    if found.keys() == {main}:
+        return Branch(found[main], folders[main])
+    items = [replace(item, name=folder + item.name) for folder in found for item in found[folder]]
+    return Branch(items, Folders(session, engine, {folder: folders[folder] for folder in (main, *found)}))
+
+
+def _read_roles(stored: OpenEngine, role: str) -> dict[str, list[Item]]:
+    """One role or all of them, and all revocation lists, by the folders of the API. No list is empty."""
+    found: dict[str, list[Item]] = {}
+    mount = stored.mount
+    if all(name in ("config", "salt") for name in stored.names()):
+        return found  # no server needs to start
+    for prefix, folder in folders_of(stored.served(), mount.full_path, kind_of(mount.type)).items():
+        stage = Stage.RESTRICTION if prefix == CRLS else Stage.ITEM
+        for name in folder.names():
+            stored.backup.source.context.cancellation.raise_if_cancelled()
+            if role in ("", name) or prefix == CRLS:
+                fields = folder.read(name)
+                item = Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True)
+                found.setdefault(prefix, []).append(replace(item, stage=stage))
+    return found

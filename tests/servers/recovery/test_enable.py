@@ -1,0 +1,172 @@
+"""`--enable` on real servers: engines, auth methods and namespaces come back, and are used."""
+
+import json
+
+import pytest
+from tests.harness.http_server import json_response
+from tests.harness.openbao.logins import TokenIssuer
+from tests.harness.openbao.server_program import OPENBAO
+from tests.harness.process import wait_until
+
+pytestmark = pytest.mark.servers
+
+WHOLE = ("-r", "--enable", "-o", "json")
+TUNING = {
+    "description": "for the apps",
+    "default_lease_ttl": "1h",
+    "max_lease_ttl": "90m",
+    "listing_visibility": "unauth",
+    "audit_non_hmac_request_keys": ["a"],
+    "passthrough_request_headers": ["X-A"],
+}
+
+
+def entry(site, table, path):
+    """A mount, without what the server chooses."""
+    return {name: value for name, value in site.read(table)[path].items() if name not in ("uuid", "accessor")}
+
+
+def test_a_kv_engine_comes_back_as_it_was(site):
+    """With version, tuning and limits. After a failure in between, the same command goes on."""
+    site.enable("apps", 2)
+    site.ask("PUT", "sys/mounts/apps/tune", TUNING)
+    site.ask("PUT", "apps/config", {"max_versions": 3, "cas_required": True, "delete_version_after": "800h"})
+    for name in ("config", "db"):
+        site.put(name, {"password": name}, engine="apps/")
+    before = entry(site, "sys/mounts", "apps/"), site.read("apps/config")
+    site.back_up()
+    site.ask("DELETE", "sys/mounts/apps")
+
+    dry = site.restore("apps/", *WHOLE, "--dry-run")
+    assert "is deleted 2880000 s after the write" in dry.notes["apps/db"]
+    assert "apps/" not in site.read("sys/mounts")
+    refusal = json_response(400, {"errors": []})
+    with site.front(lambda ask, forward: refusal if ask.path == "/v1/apps/config" else forward()) as front:
+        assert site.restore("apps/", *WHOLE, to=front.url).code == 1
+    assert site.secret("db", "apps/") is None
+    done = site.restore("apps/", *WHOLE)
+    assert (done.code, json.loads(done.out)["written"]) == (0, 3), done.err
+    assert (entry(site, "sys/mounts", "apps/"), site.read("apps/config")) == before
+    assert [site.secret(name, "apps/")[0] for name in ("config", "db")] == [
+        {"password": "config"},
+        {"password": "db"},
+    ]
+
+    site.ask("DELETE", "sys/mounts/apps")
+    assert site.restore("apps/db", "--enable").code == 0
+    assert (site.ask("LIST", "apps/metadata/")["data"]["keys"], site.read("apps/config")) == (
+        ["db"],
+        before[1],
+    )
+    site.ask("DELETE", "sys/mounts/apps")
+    site.ask("PUT", "sys/mounts/apps", {"type": "transit"})
+    assert "a mount of the type transit there" in site.restore("apps/", *WHOLE).err
+
+
+def test_auth_methods_come_back_with_their_configuration(site):
+    """Also with what the API hides. One whose users cannot come back is enabled, and the command fails."""
+    issuer = TokenIssuer()
+    cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": issuer.certificate}
+    configs = {
+        "jwt": {"jwt_validation_pubkeys": [issuer.public_key], "default_role": "web"},
+        "kubernetes": cluster | {"token_reviewer_jwt": "e30.e30.c2VjcmV0", "disable_local_ca_jwt": True},
+        "cert": {"disable_binding": True},
+        "userpass": None,
+    }
+    for kind, config in configs.items():
+        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
+        site.ask("PUT", f"sys/auth/by-{kind}/tune", TUNING | {"token_type": "batch"})
+        if config:
+            site.ask("PUT", f"auth/by-{kind}/config", config)
+    lockout = {"lockout_threshold": "2", "lockout_duration": "1h"}
+    site.ask("PUT", "sys/auth/by-userpass/tune", {"user_lockout_config": lockout})
+    site.ask("PUT", "auth/by-userpass/users/ada", {"password": "hunter2"})
+    site.ask(
+        "PUT", "auth/by-jwt/role/web", {"role_type": "jwt", "user_claim": "sub", "bound_audiences": "web"}
+    )
+
+    def state():
+        tuned = [site.read(f"sys/auth/by-{kind}/tune") for kind in configs]
+        return tuned, [site.read(f"auth/by-{kind}/config") for kind, config in configs.items() if config]
+
+    def logs_in(audience):
+        return (
+            site.status("PUT", "auth/by-jwt/login", {"jwt": issuer.issue(subject="me", audience=audience)})
+            == 200
+        )
+
+    before = state()
+    site.back_up()
+    for kind in configs:
+        site.ask("DELETE", f"sys/auth/by-{kind}")
+    assert "--enable" in site.restore("auth/by-jwt/", "-r").err
+    site.use_token(
+        {
+            "sys/auth": ["read"],
+            "sys/auth/*": ["read", "update", "sudo"],
+            "auth/by-*": ["create", "read", "update", "list"],
+        }
+    )
+    for kind in configs:
+        done = site.restore(f"auth/by-{kind}/", *WHOLE, "--server-binary", str(site.cluster.binary))
+        assert done.code == (kind == "userpass"), done.err
+        assert "new accessor" in done.notes[f"sys/auth/by-{kind}"]
+        assert "c2VjcmV0" not in done.out + done.err
+    assert (done.plan["auth/by-userpass/"], json.loads(done.out)["refused"]) == ("left out", [])
+    assert state() == before
+    assert (logs_in("web"), logs_in("other")) == (True, False)
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_a_namespace_comes_back_with_all_in_it(site):
+    """Also with the namespaces below it, and with a default policy that allows less than a new one."""
+    rules = 'path "kv/data/db" { capabilities = ["read"] }'
+    site.ask("PUT", "sys/namespaces/shop", {"custom_metadata": {"owner": "ada"}})
+    site.ask("PUT", "shop/sys/namespaces/eu", {})
+    site.ask("PUT", "shop/sys/policies/acl/default", {"policy": rules})
+    site.enable("kv", 2, "shop/")
+    site.enable("empty", 1, "shop/eu/")
+    site.put("db", {"password": "old"}, engine="shop/kv/")
+    site.ask("PUT", "shop/eu/sys/mounts/cards", {"type": "transit"})
+    ciphertext = site.ask("PUT", "shop/eu/cards/encrypt/a", {"plaintext": "YQ=="})["data"]["ciphertext"]
+    site.ask("PUT", "shop/sys/auth/apps", {"type": "approle"})
+    site.ask(
+        "PUT",
+        "shop/auth/apps/role/web",
+        {"role_id": "web", "bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"},
+    )
+    site.ask("PUT", "shop/identity/group", {"name": "staff"})
+    site.back_up()
+
+    def delete(path):
+        wait_until(
+            "the deletion", lambda: site.status("DELETE", path) and site.read(path) is None, seconds=60
+        )
+
+    delete("shop/sys/namespaces/eu")
+    binary = ("--server-binary", str(site.cluster.binary))
+    assert "--enable" in site.restore("shop/eu/cards/keys/a").err
+    assert "--enable" in site.restore("shop/eu", "-r").err
+    assert site.restore("shop/eu/cards/keys/a", "--enable").code == 0
+    partly = site.restore("/", "--namespace", "shop/eu", "-r", "-o", "json")
+    assert (partly.code, partly.plan["shop/eu/empty/"]) == (1, "left out"), partly.err
+    delete("shop/sys/namespaces/eu")
+    delete("sys/namespaces/shop")
+
+    done = site.restore("shop/", *WHOLE, *binary)
+    assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
+    assert "groups and MFA rules of shop/ are not restored" in done.err
+    assert site.read("sys/namespaces/shop")["custom_metadata"] == {"owner": "ada"}
+    assert site.read("shop/sys/policies/acl/default")["policy"] == rules
+    assert "empty/" in site.read("shop/eu/sys/mounts")
+    assert (
+        site.ask("PUT", "shop/eu/cards/decrypt/a", {"ciphertext": ciphertext})["data"]["plaintext"] == "YQ=="
+    )
+    token = site.ask("PUT", "shop/auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
+    assert site.cluster.leader().ask("GET", "shop/kv/data/db", token=token)["data"]["data"] == {
+        "password": "old"
+    }
+    again = site.restore("shop/eu/", *WHOLE)
+    assert (again.code, set(again.plan.values())) == (0, {"unchanged"}), again.err
+    delete("shop/sys/namespaces/eu")
+    delete("sys/namespaces/shop")

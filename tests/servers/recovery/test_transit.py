@@ -1,0 +1,143 @@
+"""Transit keys of real servers: each restored one is used."""
+
+import time
+from base64 import b64encode
+
+import pytest
+
+pytestmark = pytest.mark.servers
+
+TEXT = b64encode(b"card number").decode()
+JSON = ("-o", "json")
+RIGHTS = {
+    "cards/keys/*": ["read", "list"],
+    "cards/restore/*": ["update"],
+    "cards/config/keys": ["read", "update"],
+    "cards/cache-config": ["read", "update"],
+}
+
+
+def encrypt(site, name, **more):
+    """The ciphertext."""
+    return site.ask("PUT", f"cards/encrypt/{name}", {"plaintext": TEXT, **more})["data"]["ciphertext"]
+
+
+def decrypts(site, name, ciphertext, **more):
+    """Whether the key returns the text."""
+    body = {"ciphertext": ciphertext, **more}
+    path = f"cards/decrypt/{name}"
+    return site.status("PUT", path, body) == 200 and site.ask("PUT", path, body)["data"]["plaintext"] == TEXT
+
+
+def delete(site, name):
+    """As by accident."""
+    site.ask("PUT", f"cards/keys/{name}/config", {"deletion_allowed": True})
+    site.ask("DELETE", f"cards/keys/{name}")
+
+
+def test_a_disabled_engine_comes_back(site):
+    """With each kind of key, its old versions and its flags, by the rights that the help names."""
+    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    keys = {
+        "aes": {"auto_rotate_period": "720h"},
+        "aes-derived": {"derived": True, "convergent_encryption": True},
+        "trimmed": {"type": "chacha20-poly1305"},
+        "rsa": {"type": "rsa-2048", "exportable": True},
+        "ecdsa": {"type": "ecdsa-p384"},
+        "ed": {"type": "ed25519"},
+    }
+    for name, body in keys.items():
+        site.ask("PUT", f"cards/keys/{name}", body)
+    context = {"context": TEXT}
+    old = {name: encrypt(site, name) for name in ("aes", "rsa")}
+    derived = encrypt(site, "aes-derived", **context)
+    signatures = {
+        name: site.ask("PUT", f"cards/sign/{name}", {"input": TEXT})["data"]["signature"]
+        for name in ("rsa", "ecdsa", "ed")
+    }
+    for name in ("aes", "trimmed", "trimmed"):
+        site.ask("PUT", f"cards/keys/{name}/rotate")
+    site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
+    site.ask("PUT", "cards/keys/trimmed/config", {"min_decryption_version": 2, "min_encryption_version": 2})
+    site.ask("PUT", "cards/keys/trimmed/trim", {"min_available_version": 2})
+    old["trimmed"] = encrypt(site, "trimmed", key_version=2)
+    site.ask("PUT", "cards/config/keys", {"disable_upsert": True})
+    site.ask("PUT", "cards/cache-config", {"size": 50})
+    before = {name: site.read(f"cards/keys/{name}") for name in keys}
+    site.back_up()
+    site.ask("DELETE", "sys/mounts/cards")
+
+    refused = site.restore("cards/", "-r")
+    assert (refused.code, "--enable" in refused.err) == (1, True), refused.err
+    enabling = {"sys/mounts": ["read"], "sys/mounts/cards": ["update"]}
+    site.use_token(RIGHTS | enabling | {"cards/restore/ed": ["read"]})
+    refused = site.restore("cards/", "-r", "--enable")
+    assert "the token lacks update on cards/restore/ed" in refused.err
+    assert "cards/" not in site.read("sys/mounts")
+
+    site.use_token(RIGHTS | enabling)
+    done = site.restore("cards/", "-r", "--enable", *JSON)
+    paths = [
+        "sys/mounts/cards",
+        "cards/config/keys",
+        "cards/cache-config",
+        *(f"cards/keys/{n}" for n in keys),
+    ]
+    assert (done.code, done.plan) == (0, dict.fromkeys(paths, "create")), done.err
+    assert "bao-backup accept" in done.err
+    for name in keys:
+        after = site.read(f"cards/keys/{name}")
+        assert after.pop("restore_info")
+        assert after == before[name]
+    assert all(decrypts(site, name, old[name]) for name in ("rsa", "trimmed"))
+    assert encrypt(site, "aes-derived", **context) == derived
+    for name, signature in signatures.items():
+        assert site.ask("PUT", f"cards/verify/{name}", {"input": TEXT, "signature": signature})["data"][
+            "valid"
+        ]
+    assert not decrypts(site, "aes", old["aes"])
+    assert site.status("GET", "cards/export/encryption-key/aes") != 200
+    assert site.status("PUT", "cards/encrypt/unknown", {"plaintext": TEXT}) != 200
+    again = site.restore("cards/", "-r", "--enable", *JSON)
+    assert (again.code, set(again.plan.values())) == (0, {"unchanged"}), again.err
+    site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 1})
+    assert decrypts(site, "aes", old["aes"])
+
+
+def test_a_key_is_never_replaced(site):
+    """An application makes a deleted key anew with its next call. Data of both keys stays readable."""
+    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    old = {name: encrypt(site, name) for name in ("lost", "anew", "rotated")}
+    site.back_up()
+    delete(site, "lost")
+    delete(site, "anew")
+    created = site.read("cards/keys/rotated")["keys"]["1"]
+    time.sleep(max(0, created + 1 - time.time()))  # versions are told apart by their second
+    new = encrypt(site, "anew")
+    site.ask("PUT", "cards/keys/rotated/rotate")
+    site.use_token(RIGHTS)
+
+    assert site.restore("cards/keys/lost").code == 0
+    plan = site.restore("cards/keys/", "-r", *JSON)
+    actions = {"lost": "unchanged", "anew": "changed", "rotated": "unchanged"}
+    assert (plan.code, plan.plan) == (0, {f"cards/keys/{name}": each for name, each in actions.items()})
+    assert "--overwrite" not in plan.err
+    for arguments in (("cards/keys/anew",), ("cards/", "-r", "--overwrite")):
+        refused = site.restore(*arguments)
+        assert (refused.code, "another key of this name" in refused.err) == (1, True), refused.err
+    assert site.restore("cards/keys/anew", "--into", "cards/keys/anew-old").code == 0
+    assert decrypts(site, "lost", old["lost"])
+    assert decrypts(site, "anew", new)
+    assert decrypts(site, "anew-old", old["anew"])
+
+    for arguments, why in {
+        "cards/keys/none": "the backup has nothing there",
+        "cards/keys": "it names a folder",
+        "cards/keys/lost -r": "it is no folder",
+        "cards/encrypt/lost": "restorable in this engine: keys/NAME",
+        "cards/keys/lost --into cards/lost": "write --into cards/keys/NAME",
+        "cards/keys/lost --version 1": "only KV secrets have versions",
+        "cards/keys/lost --into cards/keys/a --enable": "the backup's own paths",
+    }.items():
+        refused = site.restore(*arguments.split())
+        assert (refused.code, why in refused.err) == (1, True), refused.err
