@@ -69,20 +69,19 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
 
 
 def test_each_note_marks_its_line(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
-    """In the document that it concerns. The shell's server does not replace the file's."""
+    """In the target that it concerns. The shell's server does not replace the file's."""
     monkeypatch.setenv("VAULT_ADDR", "https://test.example:8200")
     storages = {"local": {"path": "/a"}, "s3": {"bucket": "b", "endpoint": "env://URL"}}
     old = {"vault": {"url": "https://prod.example:8200"}, "snapshots": {"a\nb": 1, "storages": storages}}
     (world.folder / "old.yaml").write_text(yaml.safe_dump(old), encoding="utf-16")
     answer = command("convert", "old.yaml", "--file", NEW, config=None)
     text = (world.folder / NEW).read_text()
-    assert (answer.code, text.count("prod.example"), "test.example" in text) == (0, 2, False)
+    assert (answer.code, text.count("prod.example"), "test.example" in text) == (0, 1, False)
     assert f"{NEW} does not work yet" in answer.err
-    assert "backups of vault-local go to file:///a" in answer.err
     assert (
         text.count("fill in")
-        == text.count("fill in spec.backup.target.endpoint\n      endpoint: <FILL IN>")
+        == text.count("fill in spec.backup.secondaryTargets[0].target.endpoint\n        endpoint: <FILL IN>")
         == 1
     )
     assert "# CHECK: snapshots.a b: not carried over" in text
-    assert [each["metadata"]["name"] for each in yaml.safe_load_all(text)] == ["vault-local", "vault-s3"]
+    assert [each["metadata"]["name"] for each in yaml.safe_load_all(text)] == ["vault"]

@@ -129,13 +129,14 @@ def test_the_chart_of_the_agent():
 @pytest.mark.parametrize(
     ("local", "names"),
     [
-        ({"enabled": False}, ["vault"]),
-        ({"volume": {"persistentVolumeClaim": {"create": True}}}, ["vault-gcp", "vault-local"]),
+        ({"enabled": False}, []),
+        ({"volume": {"persistentVolumeClaim": {"create": True}}}, ["local"]),
     ],
 )
 def test_the_volume_of_the_agent(local, names):
-    """A lasting one gets its document, with a note."""
+    """A lasting one becomes a target, with a note."""
     conversion = converted(agent({"gcp": {"bucket": "vaults"}, "local": local}))
-    assert [each["metadata"]["name"] for each in conversion.documents] == names
-    marked = [each.document for each in conversion.marks if "local.volume" in each.message]
-    assert marked == [1] * (len(names) - 1)
+    (document,) = conversion.documents
+    assert [each["name"] for each in document["spec"]["backup"].get("secondaryTargets", ())] == names
+    marked = [each.field for each in conversion.marks if "local.volume" in each.message]
+    assert marked == ["spec.backup.secondaryTargets[0].target.path"] * len(names)

@@ -186,7 +186,7 @@ def test_logins_of_the_agent(
 
 
 def test_several_storages_of_the_agent() -> None:
-    """One document each, with its own schedule and retention."""
+    """The most frequent storage is the primary target, and each reaches as far back as before."""
     storages = {
         "local": {"path": "/snapshots"},
         "aws": {
@@ -204,18 +204,18 @@ def test_several_storages_of_the_agent() -> None:
     snapshots = {"frequency": "4h", "retain": 10, "nameSuffix": ".x", "storages": storages}
     vault = {"nodes": {"urls": [SERVER], "autoDetectLeader": True}, "insecure": True, "auth": {"token": "t"}}
     conversion = converted({"vault": vault, "snapshots": snapshots})
-    found = {each["metadata"]["name"]: each["spec"]["backup"] for each in conversion.documents}
-    assert {name: backup["schedule"] for name, backup in found.items()} == {
-        "vault-aws": "@every 24h",
-        "vault-azure": "@every 4h",
-        "vault-gcp": "@every 4h",
-        "vault-local": "@every 4h",
-        "vault-s3": "@every 4h",
+    backup = backup_of(conversion)
+    found = {each["name"]: each for each in backup["secondaryTargets"]}
+    assert (backup["schedule"], backup["retention"]) == ("@every 4h", {"maxCount": 10})
+    assert {name: (each.get("schedule"), each.get("retention")) for name, each in found.items()} == {
+        "gcp": (None, None),
+        "local": (None, {"maxCount": 10}),
+        "s3": (None, {"maxCount": 10}),
+        "aws": ("@every 24h", {"maxAge": "8760h"}),
     }
-    assert found["vault-aws"]["retention"] == {"maxCount": 365}
-    assert "retention" not in found["vault-gcp"]
-    assert found["vault-azure"]["target"]["endpoint"] == "https://e.blob.core.chinacloudapi.cn"
-    assert found["vault-s3"]["target"]["insecureSkipVerify"] is True
+    assert all(each["fallback"] for each in found.values())
+    assert backup["target"]["endpoint"] == "https://e.blob.core.chinacloudapi.cn"
+    assert found["s3"]["target"]["insecureSkipVerify"] is True
     told = "\n".join(conversion.notes)
     assert "storages.aws.region" in told
     assert "storages.aws.keyPrefix" in told
@@ -356,3 +356,12 @@ def test_an_unknown_format() -> None:
     """The error names the known ones."""
     with pytest.raises(ConfigurationError, match="expected a configuration of"):
         convert({"kind": "Deployment"}, "vault")
+
+
+def test_several_storages_of_the_older_agent():
+    """A copy cannot have a prefix of its own."""
+    stores = {"aws_storage": {"s3_bucket": "b", "s3_key_prefix": "vault"}, "local_storage": {"path": "/a"}}
+    conversion = converted({"addr": SERVER, "retain": 3, **stores})
+    (local,) = backup_of(conversion)["secondaryTargets"]
+    assert (local["name"], local["target"]["path"], local["retention"]) == ("local", "/a", {"maxCount": 3})
+    assert any("secondaryTargets[0].target: copies keep their keys" in each for each in conversion.notes)

@@ -89,7 +89,8 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
 def _destination_of(cluster: OpenBaoCluster) -> str:
     assert cluster.spec.backup is not None  # noqa: S101 - every converted document has it
     names = cluster.metadata
-    url = format_target_url(cluster.spec.backup.target)
+    backup = cluster.spec.backup
+    url = " and ".join(format_target_url(backup.at(name).target) for name in backup.target_names)
     return f"backups of {names.name} go to {url}, into the folder {names.namespace}/{names.name}"
 
 

@@ -50,10 +50,12 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
     conversion.shell = ()  # it says nothing about a Kubernetes cluster
     settings_of_agent = Settings(_resolved(config, texts), values.place("config"))
     convert_snapshot_agent(conversion, settings_of_agent, name, values.section("global").text("namespace"))
-    for number, document in enumerate(conversion.documents):
-        if volume and document["spec"]["backup"]["target"]["provider"] == "file":
-            conversion.note(volume, f"{TARGET}.path", number)
-    if any("auth" in document["spec"]["backup"] for document in conversion.documents):
+    backup = conversion.documents[0]["spec"]["backup"]
+    for number, each in enumerate((backup, *backup.get("secondaryTargets", ())), -1):
+        if volume and each["target"]["provider"] == "file":
+            field = TARGET if each is backup else f"spec.backup.secondaryTargets[{number}].target"
+            conversion.note(volume, f"{field}.path", 0)
+    if "auth" in backup:
         conversion.note_service_account(values)
     for secret in conversion.secrets.values():
         secret.update({key: _in_the_pod(value, variables) for key, value in secret.items()})

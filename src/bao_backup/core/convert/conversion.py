@@ -117,7 +117,7 @@ class Conversion:
             if "; fill in " in mark.message and mark.document in (None, document)
         }
         for problem in problems:
-            if problem.path.partition("[")[0] not in known:
+            if known.isdisjoint((problem.path, problem.path.partition("[")[0])):
                 self.note(f"{problem.path}: {problem.expected}", problem.path, document)
 
     def drop(self, settings: Settings, *names: str, why: str, field: str = "") -> None:

@@ -16,7 +16,13 @@ from bao_backup.core.convert.conversion import (
     secret_value,
 )
 from bao_backup.core.convert.settings import Settings
-from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target, unknown_target
+from bao_backup.core.convert.targets import (
+    TargetNames,
+    bucket_target,
+    folder_target,
+    join_storages,
+    unknown_target,
+)
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 
@@ -46,7 +52,7 @@ STORAGES = {**{kind: names.texts["bucket"] for kind, names in _BUCKETS.items()},
 
 
 def convert_older_agent(conversion: Conversion, settings: Settings, name: str) -> None:
-    """Convert the configuration: one document for each storage."""
+    """Convert the configuration. Further storages become secondary targets."""
     servers = conversion.servers(settings.texts("addr"), _ADDRESS)
     if servers[0].startswith("https:"):
         conversion.note(f"addr: the agent did not verify its certificate; {VERIFIED}", "spec.connection")
@@ -62,8 +68,7 @@ def convert_older_agent(conversion: Conversion, settings: Settings, name: str) -
         else:
             target = unknown_target(conversion, "the configuration names no storage")
         conversion.add(own, servers, login, target, schedule=every(seconds), retention={"maxCount": retain})
-    if len(found) > 1:
-        conversion.note(f"{', '.join(found)}: {len(found)} documents, since each has one target")
+    join_storages(conversion, name, {kind.partition("_")[0]: seconds for kind in found})
     conversion.drop_unread(settings)
 
 

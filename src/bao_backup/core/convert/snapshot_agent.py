@@ -24,6 +24,7 @@ from bao_backup.core.convert.targets import (
     TargetNames,
     bucket_target,
     folder_target,
+    join_storages,
     required,
     unknown_target,
 )
@@ -81,7 +82,7 @@ _FIELDS = {"endpoint": "endpoint", "region": "region", "accountName": "azure.sto
 def convert_snapshot_agent(
     conversion: Conversion, settings: Settings, name: str, namespace: str = ""
 ) -> None:
-    """Convert the configuration: one document for each storage."""
+    """Convert the configuration. Further storages become secondary targets."""
     vault, snapshots = settings.section("vault"), settings.section("snapshots")
     servers = _addresses(conversion, vault)
     login = _login(conversion, vault.section("auth"), f"{name}-login")
@@ -91,8 +92,10 @@ def convert_snapshot_agent(
     conversion.drop(snapshots, "namePrefix", "nameSuffix", "timestampFormat", why=NAMES)
     conversion.drop(snapshots, "timeout", why=NO_TIMEOUT)
     seconds, retain = snapshots.seconds("frequency", _HOUR), snapshots.count("retain", 0)
+    periods = {}
     for kind in found or [""]:
         storage = storages.section(kind)
+        periods[kind] = storage.seconds("frequency", seconds)
         own = name if len(found) <= 1 else f"{name}-{kind}"
         if kind:
             target = _TARGETS[kind](conversion, storage, f"{own}-store")
@@ -106,12 +109,11 @@ def convert_snapshot_agent(
             servers,
             login,
             target,
-            schedule=every(storage.seconds("frequency", seconds)),
+            schedule=every(periods[kind]),
             retention={"maxCount": storage.count("retain", retain)},
             namespace=namespace,
         )
-    if len(found) > 1:
-        conversion.note(f"snapshots.storages: {len(found)} documents, since each has one target")
+    join_storages(conversion, name, periods)
     conversion.drop_unread(settings)
 
 

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import timedelta
 from typing import Any, NamedTuple
 
 from bao_backup.core.convert.conversion import FILL_IN, TARGET, Conversion, SecretValue, secret_value
 from bao_backup.core.convert.settings import Settings
+from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.storage.providers import Provider
+
+_SECONDARY = "spec.backup.secondaryTargets"
 
 
 class TargetNames(NamedTuple):
@@ -94,3 +98,42 @@ def _credentials(
     if "accessKeyId" in values:
         values.setdefault("secretAccessKey", SecretValue())
     return {"credentialsSecretRef": conversion.secret(secret, values)}
+
+
+def join_storages(conversion: Conversion, name: str, periods: Mapping[str, int]) -> None:
+    """Make one document of those of an agent's storages. The most frequent one is the primary target.
+
+    Args:
+        conversion: has one document for each storage, and no other.
+        name: of the cluster.
+        periods: the seconds between the backups of each storage, in the order of the documents.
+    """
+    if len(periods) < 2:
+        return
+    documents = dict(zip(periods, conversion.documents, strict=True))
+    first, *others = sorted(periods, key=periods.__getitem__)
+    fields = {kind: f"{_SECONDARY}[{number}].target" for number, kind in enumerate(others)} | {first: TARGET}
+    for at, mark in enumerate(conversion.marks):
+        if mark.document is not None:
+            field = fields[list(periods)[mark.document]]
+            message, place = mark.message.replace(TARGET, field), mark.field.replace(TARGET, field)
+            conversion.marks[at] = mark._replace(message=message, field=place, document=0)
+    conversion.documents = [documents[first]]
+    documents[first]["metadata"]["name"] = name
+    backup = documents[first]["spec"]["backup"]
+    backup["secondaryTargets"] = []
+    for kind in others:
+        own = documents[kind]["spec"]["backup"]
+        if (prefix := own["target"].pop("pathPrefix", "")) != backup["target"].get("pathPrefix", ""):
+            why = f"copies keep their keys, so they have the prefix of {first}, and not {prefix or 'none'}"
+            conversion.note(f"{fields[kind]}: {why}", fields[kind], 0)
+        entry = {"name": kind, "fallback": True, "target": own["target"]}
+        if periods[kind] != periods[first]:
+            entry["schedule"] = own["schedule"]
+        if count := own.get("retention", {}).get("maxCount"):
+            # It gets every backup of the primary target, so a count would reach less far back.
+            reach = {"maxAge": format_duration(timedelta(seconds=count * periods[kind]))}
+            entry["retention"] = reach if "schedule" in entry else own["retention"]
+        backup["secondaryTargets"].append(entry)
+    what = f"{first} is the primary target; the others get a copy of each backup, and take it if that fails"
+    conversion.note(f"{_SECONDARY}: {what}; a fallback is trusted like the primary target", _SECONDARY, 0)
