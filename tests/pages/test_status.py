@@ -172,3 +172,23 @@ def test_the_page_of_serve(site) -> None:  # noqa: F811
     with serving(site, "--page") as manager:
         site.until("the page", lambda: manager.get(path)[0] == 200)
         assert "default/bao" in get(manager.url, Host="other.example")
+
+
+def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
+    """On the page and in `status`, after a backup into a fallback target."""
+    spare = site.store.with_name("spare")
+    spare.mkdir()
+    there = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(spare)}}
+    site.configure(site.document(secondaryTargets=[there]))
+    site.store.rmdir()
+    with serving(site) as manager:
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        url = f"{manager.url}/cluster?namespace=default&name=bao"
+        site.until("the page has it", lambda: "PrimaryTargetFailing" in get(url))
+        table = get(url).partition("<h2>Targets</h2>")[2].partition("</table>")[0]
+        lines = ask(site, "status").stdout.partition("TARGET")[2].splitlines()
+    _, primary, fallback = table.split('<th scope="row" class="wide">')
+    assert (primary[:7], "PrimaryTargetFailing" in primary, "<time" in primary) == ("primary", True, False)
+    assert (fallback[:5], "no findings" in fallback, "<time" in fallback) == ("spare", True, True)
+    assert lines[1].split() == ["default/bao", "primary", "-", "-", "-", "PrimaryTargetFailing"]
+    assert lines[2].split()[1] == "spare" != lines[2].split()[2] != "-"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
@@ -27,8 +27,38 @@ class _Mark(NamedTuple):
     place: float
 
 
-def format_page(report: Report, document: OpenBaoCluster | None) -> str:
-    """The report as HTML. The objectives are those of the document."""
+def format_page(
+    report: Report, document: OpenBaoCluster | None, others: Mapping[str, Report | str] | None = None
+) -> str:
+    """The report as HTML. The objectives are those of the document.
+
+    `others` has the report of each secondary target, or why there is none.
+    """
+    checks = report.checks
+    known = [each for each in (*report.backups, *report.deleted) if not each.unknown]
+    lanes = {"Taken": _marks(report, ((each.taken, each.good) for each in known))}
+    for kind in REPORTED_KINDS:
+        lanes[kind.capitalize()] = _marks(report, ((f.time, f.passed) for _, f in checks if f.kind is kind))
+    point = report.recovery_point
+    return render(
+        "report.html",
+        report=report,
+        verdict=verdict_of(report, document),
+        lanes=lanes,
+        gap=point and [share(report.since, each, report.until) for each in (point.start, point.end)],
+        summary=summary(report),
+        tables=_tables(report),
+        others=[
+            (name, "", summary(each), _tables(each)) if isinstance(each, Report) else (name, each, (), ())
+            for name, each in (others or {}).items()
+        ],
+        is_bad=_is_bad,
+        limits=LIMITS,
+    )
+
+
+def _tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequence[str]]]]:
+    """Title, columns, the number of short columns, and rows."""
     checks = report.checks
     backup_rows = [(*row[:-1], each.sha256, row[-1]) for each in report.backups for row in [cells(each)]]
     check_rows = [
@@ -44,26 +74,11 @@ def format_page(report: Report, document: OpenBaoCluster | None) -> str:
         for backup, finding in checks
         if not (backup.deleted and finding.kind is AttestationKind.VERIFIED and finding.passed)
     ]
-    known = [each for each in (*report.backups, *report.deleted) if not each.unknown]
-    lanes = {"Taken": _marks(report, ((each.taken, each.good) for each in known))}
-    for kind in REPORTED_KINDS:
-        lanes[kind.capitalize()] = _marks(report, ((f.time, f.passed) for _, f in checks if f.kind is kind))
-    point = report.recovery_point
-    return render(
-        "report.html",
-        report=report,
-        verdict=verdict_of(report, document),
-        lanes=lanes,
-        gap=point and [share(report.since, each, report.until) for each in (point.start, point.end)],
-        summary=summary(report),
-        tables=[
-            ("Backups", _BACKUPS, _BACKUPS.index("Key"), backup_rows),
-            ("Checks", _CHECKS, _CHECKS.index("Backup"), check_rows),
-            *((title, columns, len(columns), rows) for title, columns, rows in further_tables(report)),
-        ],
-        is_bad=_is_bad,
-        limits=LIMITS,
-    )
+    return [
+        ("Backups", _BACKUPS, _BACKUPS.index("Key"), backup_rows),
+        ("Checks", _CHECKS, _CHECKS.index("Backup"), check_rows),
+        *((title, columns, len(columns), rows) for title, columns, rows in further_tables(report)),
+    ]
 
 
 def _marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_Mark]:

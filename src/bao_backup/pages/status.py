@@ -14,7 +14,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.remedies import cause_of
-from bao_backup.core.health.state import state_of
+from bao_backup.core.health.state import state_of, targets_of
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import count_in_words, duration_in_words
 from bao_backup.pages.charts import charts_of, share
@@ -99,6 +99,7 @@ def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], 
         fleet=fleet,
         now=fleet.at,
         shown=_Shown.of(cluster, fleet),
+        targets=targets_of(cluster.status, cluster.findings),
         slots=slots,
         charts=charts_of(slots),
         events=events[::-1],

@@ -166,3 +166,14 @@ def test_a_restore_finds_the_backup_in_the_fallback(command, world, server, targ
     site.cluster.write("x", dict(NEW))
     answer = command("restore", "--latest", "--yes")
     assert (answer.code, site.data["x"], "in the target near" in answer.err) == (0, OLD, True)
+
+
+def test_the_page_of_the_report_has_every_target(command, world, targets):
+    """One that does not answer is named there, and in the exit code."""
+    near, far = targets()
+    first, own = world.add(0), near.add(1)
+    shutil.rmtree(far.target)
+    answer = command("report", "-o", "html", "--since", "2000-01-01")
+    _, primary, of_near, of_far = answer.out.split("<h2>Measured in the target ")
+    assert (first in primary, own in primary, own in of_near) == (True, False, True)
+    assert (answer.code, "Not known" in of_far, str(far.target) in of_far) == (5, True, True)

@@ -115,3 +115,30 @@ def test_a_copy_names_what_its_max_age_leaves_out(command, world):
     world.configure(world.document(copy=copy))
     assert command("copy", "--result", "result.json").code == 0
     assert "left out: 1 backup older than maxAge" in (world.folder / "result.json").read_text()
+
+
+def test_health_counts_a_fallback_and_warns_of_each_target(command, world, configure):
+    """A target that is no fallback never makes the cluster healthy, and silence is no verdict."""
+
+    def health(*more):
+        answer = command("health", "--max-age", "1h", "-o", "json", *more)
+        findings = [each for cluster in answer.json["clusters"] for each in cluster["findings"]]
+        return answer.code, {(each["code"], each.get("subject", "")) for each in findings}
+
+    configure(plain={}, offsite={"fallback": True})
+    world.target.rmdir()
+    assert health() == (3, set())
+    assert command("backup").code == 0
+    failing = (1, {("PrimaryTargetFailing", "")})
+    assert health() == failing
+    world.target.mkdir()
+    assert health() == failing
+    assert health("--target-name", "primary") == (2, {("BackupOverdue", "")})
+    configure(plain={}, offsite={})
+    assert health() == (2, {("BackupOverdue", "")})
+    assert (command("backup").code, health()) == (0, (0, set()))
+    shutil.rmtree(world.folder / "plain")
+    assert health() == (1, {("CopyFailed", "plain")})
+    (world.folder / "plain").mkdir()
+    assert health() == (1, {("CopyOverdue", "plain")})
+    assert "needs --max-age" in command("health", "--kubernetes", "--target-name", "plain", config=None).out

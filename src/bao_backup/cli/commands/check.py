@@ -105,6 +105,9 @@ def check_command(
     them again.
     """
     if manager is not None and _means_kubernetes(source):
+        if source.target_name:
+            why, hint = "this check asks no target", "leave it out; checkOnCreate checks each target"
+            raise ConfigurationError("use --target-name with --kubernetes", why, hint=hint)
         found: CheckReport = load("bao_backup.cli.commands.manager.check_kubernetes").check(
             manager, source.cluster
         )

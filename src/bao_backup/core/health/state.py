@@ -3,13 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from enum import IntEnum
+from typing import NamedTuple
 
-from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.documents.secondary import COPY, PRIMARY
+from bao_backup.core.documents.status import BackupStatus, TargetStatus
 from bao_backup.core.health.finding import Code, Finding
 
 #: While the manager has one of these, a status is only the last known one.
 _STATUS_IS_STALE = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
+_OF_TARGETS = frozenset(
+    {
+        Code.PRIMARY_TARGET_FAILING,
+        Code.RETENTION_FAILED,
+        *(Code(f"{work}{end}") for work in ("Copy", "Scrub", "Prune") for end in ("Failed", "Overdue")),
+    }
+)
 
 
 class LastBackup(IntEnum):
@@ -46,3 +56,35 @@ def state_of(status: BackupStatus, findings: Sequence[Finding], of_manager: Sequ
         "Waiting": status.last_backup_time is None,
     }
     return next((state for state, applies in states.items() if applies), "Ready")
+
+
+class TargetState(NamedTuple):
+    """What a manager knows of one target."""
+
+    work: TargetStatus
+    #: When it last took a backup itself, as far as the status tells.
+    backed_up: datetime | None
+    findings: tuple[Finding, ...]
+
+
+def targets_of(status: BackupStatus, findings: Sequence[Finding]) -> list[TargetState]:
+    """Each target, the primary one first. Empty if none of `secondaryTargets` is known."""
+    good = filter(None, (status.last_primary_backup, status.last_successful_backup))
+    taken = {each.target or PRIMARY: each.time for each in good}
+    works = {PRIMARY: TargetStatus(name=PRIMARY, scrub=status.scrub, prune=status.prune)}
+    works |= {name: TargetStatus(name=name) for name in taken if name != PRIMARY}
+    works |= {each.name: each for each in status.secondary_targets}
+    if len(works) == 1:
+        return []
+    if status.copy is not None:
+        works[COPY] = TargetStatus(name=COPY, copy=status.copy)
+
+    def about(finding: Finding) -> str:
+        if finding.code not in _OF_TARGETS:
+            return ""
+        return finding.subject or (COPY if finding.code.startswith("Copy") else PRIMARY)
+
+    return [
+        TargetState(work, taken.get(name), tuple(each for each in findings if about(each) == name))
+        for name, work in works.items()
+    ]

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
 from bao_backup.cli.selection.each_target import each_target
-from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.target import SelectedBackups, select_backups
 from bao_backup.core.catalog.report import Report
 from bao_backup.core.catalog.report_text import (
     COLUMNS,
@@ -20,9 +21,17 @@ from bao_backup.core.catalog.report_text import (
     summary,
 )
 from bao_backup.core.catalog.selection import parse_moment
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.catalog.report import ReportFlow
-from bao_backup.terminal.output import print_json, print_message, print_pairs, print_table, write_out
+from bao_backup.terminal.output import (
+    print_error,
+    print_json,
+    print_message,
+    print_pairs,
+    print_table,
+    write_out,
+)
 
 EPILOG = """\b
 Examples:
@@ -51,7 +60,7 @@ Examples:
     help="The beginning: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
 )
 @each_target(lambda options, _: options["output"] != "html")
-def report_command(*, source: ClusterSelection, output: str, since: str) -> None:
+def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO.
 
     The report comes from the store alone, where the history keeps the evidence of deleted backups. With
@@ -62,21 +71,32 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> None
     if begin >= now:
         raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
     selected = select_backups(source, tiers=True)
-    report = ReportFlow(selected.store, selected.trusted, begin, now).make(
-        selected.prefix, selected.backups()
-    )
+
+    def report_of(there: SelectedBackups) -> Report:
+        return ReportFlow(there.store, there.trusted, begin, now).make(there.prefix, there.backups())
+
+    report, code = report_of(selected), 0
     if output == "json":
         print_json(report)
     elif output == "html":
         from bao_backup.pages.report import format_page
 
+        others: dict[str, Report | str] = {}
+        for each in selected.spec.secondary_targets if selected.spec else ():
+            try:
+                others[each.name] = report_of(
+                    select_backups(replace(source, target_name=each.name), tiers=True)
+                )
+            except InterruptedRunError:
+                raise
+            except BaoBackupError as error:
+                others[each.name], code = error.message, print_error(error, verbose=False)
         config = source.config if source.target is None else None
         with open_document(config, source.cluster) if config else nullcontext() as document:
-            write_out(format_page(report, document))
-        if selected.spec is not None and selected.spec.secondary_targets:
-            print_message("this page is about the primary target; --target-name makes that of another")
+            write_out(format_page(report, document, others))
     else:
         _print(report)
+    return code
 
 
 def _print(report: Report) -> None:

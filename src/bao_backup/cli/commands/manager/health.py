@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from bao_backup.blocking import within
 from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
+from bao_backup.cli.commands.manager.health_targets import ask_all_targets
 from bao_backup.cli.program import as_our_error
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.manager import ManagerSelection, manager_options, state_option
@@ -135,10 +136,11 @@ def health_command(
 
     It asks the manager, and a manager that does not run is critical. With --max-age it asks only the target.
     There, a backup does not count if it is recorded as damaged, lacks its receipt, or is dated in the future.
+    A fallback target's backup counts, and a target that fails is a warning.
     """
     now = datetime.now(UTC)
     try:
-        ask = partial(_ask, max_age, retired, state, manager, namespaces, source, now)
+        ask = partial(_ask, max_age, retired, state, manager, namespaces, source, now, timeout=timeout)
         of_manager, clusters = within(timeout, ask)
     except TimeoutError as error:
         whom = "the manager" if max_age is None else "the target"
@@ -162,15 +164,17 @@ def _ask(
     namespaces: tuple[str, ...],
     source: ClusterSelection,
     now: datetime,
+    *,
+    timeout: float,
 ) -> tuple[tuple[Finding, ...], list[_Cluster]]:
     """The findings of the manager itself, and the clusters."""
     of_manager = tuple[Finding, ...]()
     if max_age is not None:
         _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), "--max-age asks no manager")
-        clusters = _ask_target(source, namespaces, retired, _parse_age(max_age), now)
+        clusters = _ask_target(source, namespaces, retired, _parse_age(max_age), now, timeout)
     else:
         _refuse(
-            ("target", "config", "credentials", "trusted_keys", "retired"),
+            ("target", "target_name", "config", "credentials", "trusted_keys", "retired"),
             "a target needs --max-age, such as 26h",
         )
         fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
@@ -218,22 +222,32 @@ def _ask_target(
     retired: Sequence[str],
     max_age: timedelta,
     now: datetime,
+    timeout: float,
 ) -> list[_Cluster]:
     """Only the caller retires a name: whoever writes to the bucket must not silence its watchdog."""
     ignored = {name if "/" in name else f"default/{name}" for name in retired}
     clusters, listed = {}, {}
-    for selected in select_every_cluster(source):
-        name = f"{selected.namespace}/{selected.name}"
-        if (namespaces and selected.namespace not in namespaces) or name in ignored:
-            continue
-        backups = selected.backups()
-        newest, refused = find_newest(selected.store, backups, selected.trusted, now)
-        listed[name] = selected.store, backups
+    every = {f"{each.namespace}/{each.name}": each for each in select_every_cluster(source)}
+    asked = {
+        name: each
+        for name, each in every.items()
+        if name not in ignored and (not namespaces or each.namespace in namespaces)
+    }
+    # A dead target must leave time for the answer.
+    several = ask_all_targets(source, asked, max_age, now, timeout * 0.6)
+    for name, selected in asked.items():
+        if name in several:
+            newest, findings = several[name]
+        else:
+            backups = selected.backups()
+            newest, refused = find_newest(selected.store, backups, selected.trusted, now)
+            listed[name] = selected.store, backups
+            findings = target_findings(backups, newest, refused, max_age, now)
         clusters[name] = _Cluster(
             namespace=selected.namespace,
             name=selected.name,
             last_backup_time=newest.taken if newest else None,
-            findings=target_findings(backups, newest, refused, max_age, now),
+            findings=findings,
         )
     if source.target is not None and not source.cluster:  # no document says which names are expected
         _explain_ended_names(clusters, listed)

@@ -22,7 +22,7 @@ from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.state import state_of
+from bao_backup.core.health.state import TargetState, state_of, targets_of
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.core.values import Value
 from bao_backup.terminal.output import output_option, print_json, print_table, terminal_width
@@ -145,6 +145,15 @@ def _print_tables(report: _Report) -> None:
     columns = ("CLUSTER", "STATE", "LAST BACKUP", "SIZE", "FAILURES", "NEXT", "WHY")
     rows = (_row(each, findings.get(each[:2], ()), report.fleet) for each in report.clusters)
     print_table(columns, rows, right=("SIZE", "FAILURES"), text="WHY", optional=("SIZE", "FAILURES"))
+    targets = [
+        (f"{each.namespace}/{each.name}", *_target_row(target, now))
+        for each in report.clusters
+        for target in targets_of(each.status, findings.get(each[:2], ()))
+    ]
+    if targets:
+        click.echo()
+        heads = ("CLUSTER", "TARGET", "LAST BACKUP", "LAST COPY", "LAST SCRUB", "FINDINGS")
+        print_table(heads, targets, text="FINDINGS", optional=("LAST SCRUB",))
     if report.restores:
         click.echo()
         names = ("RESTORE", "CLUSTER", "PHASE", "ASKED", "BACKUP", "WHY")
@@ -212,6 +221,16 @@ def _restores_on_kubernetes(
         for known in there.restores(manager, namespaces)
     ]
     return [each for each in seen if now - (each.status.completion_time or now) < LATELY]
+
+
+def _target_row(target: TargetState, now: datetime) -> tuple[str, ...]:
+    work = target.work
+    times = (
+        target.backed_up,
+        *(each.last_success_time if each else None for each in (work.copy, work.scrub)),
+    )
+    ages = (age_in_words(each, now) if each else "-" for each in times)
+    return work.name, *ages, ", ".join(each.code for each in target.findings)
 
 
 def _restore_row(seen: SeenRestore, now: datetime) -> tuple[str, ...]:

@@ -169,7 +169,7 @@ def _place(source: ClusterSelection) -> Sequence[str]:
     """The options for the store of the safety backup."""
     if source.config is not None and (source.target is None or source.config_by_hand):
         secrets = ["--secrets", str(source.secrets)] if source.secrets is not None else []
-        return ["--config", str(source.config), *secrets]
+        return ["--config", str(source.config), *secrets, *_options({"--target-name": source.target_name})]
     folder = ["--credentials", str(source.credentials)] if source.credentials is not None else []
     return ["--target", source.target, *folder] if source.target else folder
 
