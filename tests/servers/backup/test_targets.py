@@ -1,0 +1,161 @@
+"""Several targets on MinIO and in folders, from cron and under `serve`, while one of them fails.
+
+No slot is lost while one fallback works, no target loses its last good backup, and each catches up.
+"""
+
+import json
+import shutil
+import signal
+
+import pytest
+from tests.harness.process import wait_until
+from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
+from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.servers.backup.test_schedule import Manager, proven
+from tests.servers.places import FolderPlace
+
+pytestmark = pytest.mark.servers
+
+NAME = "several"
+FAULTS = {
+    "dead": {"kind": CallFaultKind.DROP, "at": 0},
+    "stalled": {"kind": CallFaultKind.HOLD},
+    "full": {"kind": CallFaultKind.ANSWER, "status": 507, "code": "XMinioStorageFull"},
+    "refusing": {"kind": CallFaultKind.ANSWER, "status": 403, "code": "AccessDenied"},
+}
+STEPS = {
+    "everything": [{}],
+    "upload": [{"call": Call.PART}],
+    "completion": [{"call": Call.COMPLETE}],
+    "receipt": [{"call": Call.PUT, "suffix": ".snap.json"}],
+    "listing": [{"call": Call.LIST}],
+    "deletion": [{"call": Call.DELETE}, {"call": Call.DELETE_MANY}],
+}
+#: Without these steps, a target has no new backup.
+NEEDED = ("everything", "upload", "completion", "receipt")
+HASTY = {"requestTimeoutSeconds": 5, "maxRetries": 0}
+ONE = {"maxCount": 1}
+
+
+class Cron:
+    """Each slot is one `backup --config`."""
+
+    def __init__(self, site):
+        self.site = site
+
+    def slot(self):
+        """The new backup's key, the fallback target that took it, and the targets that failed."""
+        ended = self.site.run("backup", NAME, "--output", "json", seconds=180)
+        assert ended.code == 0, ended.err
+        result = ended.json
+        return result["key"], result["target"], {each["name"] for each in result["failedTargets"]}
+
+
+class Serve:
+    """Each slot is a request to the manager, and the copies that follow it."""
+
+    def __init__(self, site):
+        self.site, self.manager = site, Manager(site)
+        self.state = ("--state", str(site.folder / "state"))
+        wait_until("it manages", lambda: "managing" in self.manager.running.said, seconds=60)
+
+    def slot(self):
+        """As `Cron.slot`."""
+        copies = self._copies()
+        ended = self.site.begin("trigger", NAME, "--wait", *self.state).wait(180)
+        assert ended.code == 0, ended.err
+        last = self.manager.status()[NAME]["lastSuccessfulBackup"]
+        if not last.get("target"):
+            wait_until("both copies", lambda: self._copies() >= copies + 2, seconds=180)
+        (cluster,) = self.site.begin("status", *self.state, "-o", "json").wait().json["clusters"]
+        of_targets = (each for each in cluster["findings"] if each["code"] != "CredentialExpiring")
+        return last["key"], last.get("target", ""), {each.get("subject") or "primary" for each in of_targets}
+
+    def _copies(self):
+        lines = map(json.loads, self.manager.running.said.split("\n")[:-1])
+        return sum(line.get("reason") in {"CopyCompleted", "CopyFailed"} for line in lines)
+
+
+@pytest.fixture
+def proxy(minio):
+    """In front of MinIO."""
+    with FaultyProxy(minio.url) as found:
+        yield found
+
+
+@pytest.fixture
+def spare(tmp_path):
+    """The fallback target that always works."""
+    (tmp_path / "spare").mkdir()
+    return FolderPlace(tmp_path / "spare")
+
+
+def describe(site, openbao, primary, second, spare):
+    """Each target keeps one backup, so that any wrong deletion takes its last."""
+    others = [
+        {"name": name, "target": target, "fallback": True, "retention": ONE}
+        for name, target in (("second", second), ("spare", spare.target(site)))
+    ]
+    site.describe(NAME, openbao, primary, retention=ONE, secondaryTargets=others)
+
+
+def cases():
+    """Every step from cron. The manager's runs are the same programs, so one step for each fault will do."""
+    for number, fault in enumerate(FAULTS):
+        for role in ("primary", "second"):
+            steps = ("upload",) if fault == "stalled" else tuple(STEPS)
+            yield pytest.param((Cron, role, fault, steps), id=f"cron-{role}-{fault}")
+        role = ("primary", "second")[number % 2]
+        yield pytest.param((Serve, role, fault, (NEEDED[number],)), id=f"serve-{role}-{fault}")
+
+
+@pytest.mark.parametrize("case", list(cases()))
+def test_a_bucket_fails(openbao, site, in_bucket, in_folder, spare, proxy, case):
+    """As the primary target, and as one that gets copies."""
+    driver, role, fault, steps = case
+    targets = [in_bucket.target(site, endpoint=proxy.url, **HASTY), in_folder.target(site)]
+    describe(site, openbao, *(targets if role == "primary" else targets[::-1]), spare)
+    manager = driver(site)
+    key, taken_by, failing = manager.slot()
+    assert (taken_by, failing) == ("", set())
+    assert [proven(each) for each in (in_bucket, in_folder, spare)] == [[key]] * 3
+    for step in steps:
+        before = proven(in_bucket)
+        proxy.set(*(CallFault(**FAULTS[fault], **each, times=None) for each in STEPS[step]))
+        key, taken_by, failing = manager.slot()
+        assert proxy.reached.is_set(), step
+        assert key in proven(in_bucket if role == "primary" and not taken_by else in_folder), step
+        if step in NEEDED:
+            assert (taken_by, failing) == ("second" if role == "primary" else "", {role}), step
+            assert proven(in_bucket) == before, step
+        assert proven(in_bucket), step
+        assert role == "primary" or proven(spare) == [key], step
+    proxy.set()
+    key, taken_by, failing = manager.slot()
+    assert (taken_by, failing) == ("", set())
+    assert [key in proven(each) for each in (in_bucket, in_folder, spare)] == [True] * 3
+    assert site.run("verify", NAME, key, "--target-name", role).code == 0
+
+
+@pytest.mark.parametrize("driver", [Cron, Serve])
+def test_two_targets_fail(openbao, site, in_bucket, in_folder, spare, proxy, driver):
+    """A folder is gone, and the first fallback refuses. The commands that read find the backup."""
+    describe(site, openbao, in_folder.target(site), in_bucket.target(site, endpoint=proxy.url), spare)
+    manager = driver(site)
+    first, _, _ = manager.slot()
+    shutil.move(in_folder.path, site.folder.parent / "away")
+    proxy.set(CallFault(**FAULTS["refusing"], times=None))
+    key, taken_by, failing = manager.slot()
+    assert (taken_by, "primary" in failing, proven(spare), proven(in_bucket)) == (
+        "spare",
+        True,
+        [key],
+        [first],
+    )
+    shown = site.run("show", NAME, "latest", "--output", "json")
+    assert shown.json["key"] == key
+    assert all(f"the target {name} did not answer" in shown.err for name in ("primary", "second"))
+    shutil.move(site.folder.parent / "away", in_folder.path)
+    if driver is Serve:
+        manager.manager.running.signal(signal.SIGTERM)
+        assert manager.manager.running.wait().code == 0
