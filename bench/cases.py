@@ -17,12 +17,14 @@ from bench.replay.start import start
 from bench.report import Section
 from bench.restoring import restore
 from bench.stage import Stage
+from bench.targets import targets
 from bench.verifying import verify
 
 #: The cases whose summaries open the page.
 HEADLINE = ("backup", "memory", "identities", "start")
 CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "backup": backup,
+    "targets": targets,
     "memory": memory,
     "identities": identities,
     "start": start,

@@ -81,6 +81,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     history: int
     #: The secrets that are restored.
     recovered: int
+    #: Whether a failing store gets short timeouts in place of its default ones.
+    hasty: bool = False
 
     def pairs(self, ours: Callable[[], Usage], peer: Callable[[], Usage]) -> list[Pair]:
         """`runs` rounds of the two, in turn."""
@@ -111,6 +113,7 @@ FULL = Plan(
 )
 #: For the test that the program runs: seconds, and figures that say little.
 QUICK = Plan(
+    hasty=True,
     runs=1,
     long_runs=1,
     backups=(Load(OPENBAO, 12 * MIB), Load(VAULT, 2 * MIB, KIB)),

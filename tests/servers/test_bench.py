@@ -30,6 +30,7 @@ GROUPS = {
     "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
     "files": ("page", "secrets", "recover"),
     "operator": ("operator",),
+    "targets": ("targets",),
     "beside a failure": ("opening",),
 }
 
@@ -106,6 +107,14 @@ def test_the_operator_at_scale(tmp_path: Path) -> None:
     section = measured(tmp_path, "operator")["operator"]
     assert section["rows"]["slots lost or started twice"]["value"] == 0
     assert targets(section).count(0) == 3
+
+
+def test_several_targets(tmp_path: Path) -> None:
+    """A copy's requests do not depend on the machine, nor on the backups that are there already."""
+    section = measured(tmp_path, "targets")["targets"]
+    assert targets(section) == [180, 180, 180, 180, None, 0]
+    few, more = (row["value"] for row in list(section["rows"].values())[-2:])
+    assert few > more == 0
 
 
 def test_every_case_is_tested() -> None:
