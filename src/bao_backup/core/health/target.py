@@ -9,6 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import CLOCK_TOLERANCE, describe_newer
 from bao_backup.core.documents.secondary import PRIMARY, SecondaryTarget
 from bao_backup.core.documents.status import BackupStatus
@@ -93,7 +94,7 @@ def findings_across(
     if isinstance(first, BaoBackupError):
         why = f"the primary target did not answer; {first.reason}: {first.message}"
         findings.append(found(Code.PRIMARY_TARGET_FAILING, now, why, reason=first.reason))
-    elif newest is not None and all(each.key != newest.key for each in first.backups):
+    elif newest is not None and plain_key(newest.key) not in {plain_key(each.key) for each in first.backups}:
         why = f"the last backup is in the target {best}, and not in the primary one"
         findings.append(found(Code.PRIMARY_TARGET_FAILING, newest.taken, why, remedy=_LOOK))
     for each in secondaries:
