@@ -6,6 +6,7 @@ python -m tests.project.fields    rewrite docs/reference/fields.md (make manifes
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -19,17 +20,19 @@ PAGE = Path(__file__).parents[2] / "docs/reference/fields.md"
 HEAD = """\
 # Fields of the documents
 
-Every field that bao-backup reads, with the values that it accepts. The page is generated from the code:
-change nothing here.
+This page is generated from the code.
 
 - [clusters.yaml](../examples/clusters.yaml) and [restores.yaml](../examples/restores.yaml) show
   the fields in use.
-- [options.md](options.md) explains the options of a target.
+- [options.md](options.md) explains the options of a target, and which store has them.
 - [document-authors.md](document-authors.md) says which fields need the installer's permission on Kubernetes.
 
 | value | is written as |
 |---|---|
-| duration | `90s`, `1h30m`, `30d`, `2w`. `m` means minutes |
+| duration | `500ms`, `90s`, `1h30m`, `30d`, `2w`. `m` means minutes |
+| schedule | five fields of cron, `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`, or `@every 5m` |
+| name | lower-case letters, digits, `-` and `.` |
+| path | an absolute path, without `..` |
 | size | bytes, `10MB` (10,000,000), or `10MiB` and `10Mi` (10,485,760) |
 | time | `2026-11-22T02:00:00Z`, or `2026-11-22T02-00-00Z` as in a backup's key |
 | choice | as listed, in lower or upper case, or capitalised: `s3`, `S3` |
@@ -57,6 +60,18 @@ KINDS = {
     "object": ("map", "maxProperties"),
 }
 
+#: Forms of text that the head explains -> how their rule begins.
+FORMS = {
+    "duration": "expected a duration like",
+    "schedule": "expected five fields",
+    "name": "expected a Kubernetes name",
+    "path": "expected an absolute path",
+}
+#: Parts that have the fields of another one.
+SAME = {"retentionPolicy": "retention"}
+#: Rules that repeat the field's description, or the table of options.md.
+REPEATED = re.compile(r"none with provider|only with provider (file|gcs|azure)|: they are the same")
+
 Schema = Mapping[str, Any]
 
 
@@ -81,12 +96,21 @@ def rows(schema: Schema, path: str = "", *, explained: Sequence[str] = ()) -> It
     for name, inner in schema.get("properties", {}).items():
         place = f"{path}.{name}" if path else name
         texts = [rule["message"] for rule in rules if rule.get("fieldPath") == f".{name}"]
+        if place in SAME:
+            yield row(place, f"as `{SAME[place]}`", inner["description"], texts)
+            continue
+        if list(inner.get("properties", ())) == ["name"]:
+            yield row(place, "`{name: NAME}`", inner["description"], texts)
+            continue
         if "properties" in inner:
             own = [
                 rule["message"]
                 for rule in inner.get("x-kubernetes-validations", ())
                 if "fieldPath" not in rule
             ]
+            if place == "retention.preUpgrade":
+                yield row(place, "the rules above", inner["description"], texts)
+                continue
             if name in explained:
                 yield row(place, f"as `spec.backup.{name}`", inner["description"], texts)
                 continue
@@ -95,20 +119,22 @@ def rows(schema: Schema, path: str = "", *, explained: Sequence[str] = ()) -> It
             continue
         # Further rules of a text only say its first one more precisely.
         texts = [*(rule["message"] for rule in inner.get("x-kubernetes-validations", ())[:1]), *texts]
+        form = next((each for each in FORMS if texts and texts[0].startswith(FORMS[each])), "")
         required = ["required"] if name in schema.get("required", ()) else []
         default = [f"default `{json.dumps(inner['default'])}`"] if inner.get("default") else []
-        value = ", ".join([value_of(inner), *default, *required])
-        yield row(place, value, inner.get("description", ""), texts)
+        value = ", ".join([value_of(inner, form), *default, *required])
+        yield row(place, value, inner.get("description", ""), texts[bool(form) :])
 
 
 def row(path: str, value: str, meaning: str, rules: list[str]) -> str:
     """One line of the table. Messages begin with "expected"."""
-    expected = "; ".join(rule.removeprefix("expected ") for rule in dict.fromkeys(rules))
+    told = [rule for rule in dict.fromkeys(rules) if not REPEATED.search(rule)]
+    expected = "; ".join(rule.removeprefix("expected ") for rule in told)
     return f"| `{path}` | {value} | {meaning}{f' **Expected:** {expected}.' if expected else ''} |\n"
 
 
-def value_of(schema: Schema) -> str:
-    """The type, with its bounds."""
+def value_of(schema: Schema, form: str = "") -> str:
+    """The type, with its bounds. `form` names a kind of text."""
     if "enum" in schema:
         first = {each.lower(): each for each in reversed(schema["enum"])}
         return ", ".join(f"`{each}`" for each in schema["enum"] if first[each.lower()] == each)
@@ -117,8 +143,10 @@ def value_of(schema: Schema) -> str:
     if "anyOf" in schema:
         return "time"
     if "maximum" in schema:
-        return f"{schema['minimum']} to {schema['maximum']}"
+        largest = schema["maximum"] == 2**31 - 1
+        return f"{schema['minimum']} or more" if largest else f"{schema['minimum']} to {schema['maximum']}"
     kind, bound = KINDS.get(schema.get("type", ""), ("anything", ""))
+    kind = form or kind
     return f"{kind}, at most {schema[bound]}" if bound in schema else kind
 
 
