@@ -91,6 +91,13 @@ def test_the_commands(name, host, namespace, restart, keys):
     assert f"{name} ({host}:8201, non-voter)" in headline(stale)
 
 
+def test_a_member_that_the_leader_does_not_hear_from_comes_first():
+    """Its address need not be given: a restart of the other standby would end the quorum."""
+    standbys, spare = find_standbys(THREE, sample("a").nodes, "https://a:8201", {"a:8201": A, "b:8201": B})
+    found = needing_restart(standbys, spare, ())
+    assert [(each.name, each.available) for each in found] == [("c", False), ("b", True)]
+
+
 def test_an_absent_node_catches_up_first():
     """It loads its old data at its start. The server's text stays one word of a command."""
     node = Standby(name="b", address="https://b;reboot", available=False)

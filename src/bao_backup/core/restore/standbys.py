@@ -97,7 +97,7 @@ def find_standbys(
         members: of the Raft configuration. Empty if they are unknown.
         nodes: the answers of the given addresses.
         leader: the leader's Raft address. Empty if it is unknown: then it may be among the standbys.
-        advertised: Raft address -> API address, as far as known.
+        advertised: Raft address -> API address of the nodes that the leader hears from. Empty if unknown.
 
     Returns the standbys, and the nodes that match none of them.
     """
@@ -115,6 +115,7 @@ def find_standbys(
             or (alone and (host == node.ip or f"{_host(node.address)}.".startswith(f"{host}.")))
         ]
         spare = [node for node in spare if node not in same]
+        heard = bool(own) or not advertised
         found.append(
             Standby(
                 name=member.id or member.address,
@@ -122,7 +123,7 @@ def find_standbys(
                 ip=same[0].ip if same else "",
                 raft_address=member.address,
                 voter=member.suffrage == "Voter",
-                available=not same or any(node.state is NodeState.STANDBY for node in same),
+                available=any(node.state is NodeState.STANDBY for node in same) if same else heard,
             )
         )
     return tuple(found), tuple(spare)

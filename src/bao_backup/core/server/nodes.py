@@ -66,7 +66,7 @@ class Standby(Value, frozen=True, kw_only=True, omit_defaults=False):
     ip: str = ""
     raft_address: str = ""
     voter: bool = True
-    #: False if it was asked, and did not answer as a standby.
+    #: False if it did not answer as a standby, or the leader does not hear from it.
     available: bool = True
 
     def describe(self) -> str:
