@@ -18,6 +18,10 @@ def check_newest_kept(store: Store, plan: Plan) -> None:
     newest = next((each.backup for each in plan.decisions if each.keep and each.counted), None)
     if newest is None or any(backup.good for backup in _backups_between(store, newest.key, newest.key)):
         return
+    # rclone lists by age, so a part of its listing can miss the backup.
+    folder = newest.key.rpartition("/")[0]
+    if any(each.good and each.key == newest.key for each in catalogue(store.list(folder), folder)):
+        return
     raise VerificationError(
         f"delete older backups than {newest.key}",
         "this newest good backup was deleted or found to be damaged since the plan was made",
