@@ -45,6 +45,7 @@ nav:
       - Everyday work: docs/how-to/everyday.md
       - Notifications: docs/how-to/notifications.md
       - Retention: docs/how-to/retention.md
+      - Several targets: docs/how-to/targets.md
       - Archive tiers: docs/how-to/archive-tiers.md
       - Drills: docs/how-to/drills.md
       - Browse a backup: docs/how-to/browse.md

@@ -592,3 +592,26 @@ def test_a_copy_may_end_a_pin_and_delete_no_backup(least, tmp_path):
     (backup,) = first.rglob("*.snap")
     denied = least.user.request("DELETE", f"/{least.place.bucket}/{backup.relative_to(first)}")
     assert denied.status == 403
+
+
+@pytest.mark.parametrize("retention", [None, {"maxCount": 1}], ids=["keeps all", "with retention"])
+def test_a_secondary_target_works_with_its_printed_policy(least, tmp_path, retention):
+    """For the check, copies and backups as a fallback. Without retention it cannot delete a backup."""
+    site, first = least.site, tmp_path / "first"
+    first.mkdir()
+    target = least.place.target(site, keys=least.user.keys)
+    far = {"name": "far", "fallback": True, "target": target, "retention": retention}
+    site.describe(CLUSTER, least.openbao, {"provider": "file", "path": str(first)}, secondaryTargets=[far])
+    printed = site.run("policy", CLUSTER, "store", "--target-name", "far", "--output", "json")
+    least.allow(printed.json["store"]["files"]["store-policy.json"])
+    for command in ("check", "backup", "backup", "scrub"):
+        ended = site.run(command, CLUSTER, "--output", "json")
+        assert (ended.code, ended.json.get("failedTargets", [])) == (0, []), ended.err + ended.out
+    first.rename(tmp_path / "away")
+    result = site.backup(CLUSTER).json
+    assert (result["target"], len(result["warnings"])) == ("far", 1), result
+    assert sum(key.endswith(".snap") and key != FOREIGN for key in least.place.visible()) == (
+        1 if retention else 3
+    )
+    if retention is None:
+        assert least.user.request("DELETE", f"/{least.place.bucket}/{result['key']}").status == 403

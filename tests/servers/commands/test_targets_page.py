@@ -1,0 +1,68 @@
+"""The manual's recipe for SFTP and WebDAV works as it is written. rclone also plays both servers."""
+
+import os
+import re
+import subprocess
+import time
+from contextlib import ExitStack
+
+import pytest
+import yaml
+from tests.harness import build
+from tests.harness.errors import HarnessError
+from tests.harness.ports import free_ports
+from tests.harness.process import ServerProcess
+from tests.harness.storage.minio import ROOT as KEYS
+from tests.harness.storage.s3 import S3
+from tests.project.tree import ROOT
+
+pytestmark = pytest.mark.servers
+
+RECIPE = (ROOT / "docs/how-to/targets.md").read_text().partition("## SFTP and WebDAV")[2]
+
+
+def answers(port):
+    """Whether the bucket is served."""
+    try:
+        return S3(f"http://127.0.0.1:{port}", KEYS).request("HEAD", "/backups").status == 200
+    except HarnessError:
+        return False
+
+
+@pytest.mark.parametrize("protocol", ["sftp", "webdav"])
+def test_rclone_in_front(openbao, site, in_folder, tmp_path, protocol):
+    """It gets copies, applies its retention, and takes a backup as a fallback."""
+    rclone, disk, (behind, front) = build.binary("rclone"), tmp_path / "nas", free_ports(2)
+    disk.mkdir()
+    script, entry = re.findall(r"```\w+\n(.*?)```", RECIPE.replace("8333", str(front)), re.DOTALL)
+    site.secret("nas", accessKeyId=KEYS.access_key, secretAccessKey=KEYS.secret_key)
+    variables = {"HOME": str(tmp_path), "PATH": f"{rclone.parent}:{os.environ['PATH']}"}
+    password = subprocess.check_output([rclone, "obscure", "word"], env=variables, text=True).strip()
+    remote = {"TYPE": protocol, "USER": "backup", "PASS": password, "HOST": "127.0.0.1", "PORT": str(behind)}
+    remote["URL"] = f"http://127.0.0.1:{behind}"
+    variables |= {f"RCLONE_CONFIG_NAS_{name}": value for name, value in remote.items()}
+    login = ("--user", "backup", "--pass", "word", "--addr", f"127.0.0.1:{behind}")
+    script = f"set -e; cd {site.folder}\n" + script.replace("rclone serve", "exec rclone serve")
+    servers = (
+        (protocol, [rclone, "serve", protocol, disk, *login], lambda: f":{behind}" in log.read_text()),
+        ("s3", ["bash", "-c", script], lambda: answers(front)),
+    )
+    with ExitStack() as stack:
+        for name, command, ready in servers:
+            log = tmp_path / f"{name}.log"
+            server = ServerProcess(name, command, log=log, variables=variables)
+            server.start()
+            stack.callback(server.stop)
+            server.wait_ready(ready)
+        nas = yaml.safe_load(entry)[0] | {"fallback": True, "retention": {"maxCount": 1}}
+        site.describe("bao", openbao, in_folder.target(site), secondaryTargets=[nas])
+        for taken_by in ("", "", "nas"):
+            if taken_by:
+                in_folder.path.rename(tmp_path / "away")
+            time.sleep(1)  # SFTP has whole seconds, which would not order two backups
+            ended = site.backup("bao")
+            assert ended.code == 0, ended.err
+            key, failed = ended.json["key"], [each["name"] for each in ended.json["failedTargets"]]
+            assert (ended.json["target"], failed) == (taken_by, ["primary"] if taken_by else []), ended.err
+            assert list(disk.rglob("*.snap")) == [disk / "bao/backups" / key], ended.err
+        assert site.run("verify", "bao", key, "--target-name", "nas").code == 0
