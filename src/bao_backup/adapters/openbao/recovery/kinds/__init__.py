@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bao_backup.adapters.openbao.recovery.kind import Kind
+from bao_backup.adapters.openbao.recovery.kinds.ssh import SSH
 from bao_backup.adapters.openbao.recovery.kinds.transit import TRANSIT
 
 #: By the type of the engine.
 KINDS: Mapping[str, Kind] = {
+    "ssh": SSH,
     "transit": TRANSIT,
 }

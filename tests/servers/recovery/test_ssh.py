@@ -1,0 +1,103 @@
+"""SSH CAs of real servers: each restored one signs, and its roles refuse what they refused."""
+
+import pytest
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ed25519
+from tests.harness.openbao.server_program import OPENBAO
+
+pytestmark = pytest.mark.servers
+
+OPENSSH = serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH
+USER = ed25519.Ed25519PrivateKey.generate().public_key().public_bytes(*OPENSSH).decode()
+ROLE = {
+    "key_type": "ca",
+    "allow_user_certificates": True,
+    "allowed_users": "ada",
+    "ttl": "1h",
+    "not_before_duration": "0s",
+    "default_extensions": {"permit-pty": ""},
+    "allowed_user_key_lengths": {"ed25519": 0, "rsa": [3072, 4096]},
+}
+RIGHTS = {
+    "sys/mounts": ["read"],
+    "sys/mounts/hosts": ["update"],
+    "hosts/config/*": ["read", "update"],
+    "hosts/roles/*": ["read", "update", "list"],
+    "hosts/issuers/": ["list"],
+    "hosts/issuer/*": ["read"],
+    "hosts/issuers/import*": ["update"],
+}
+
+
+def signer(site, role):
+    """The public key of the CA that signs for a role."""
+    signed = site.ask("PUT", f"hosts/sign/{role}", {"public_key": USER, "valid_principals": "ada"})
+    certificate = serialization.load_ssh_public_identity(signed["data"]["signed_key"].strip().encode())
+    certificate.verify_cert_signature()
+    return certificate.signature_key().public_bytes(*OPENSSH)
+
+
+def test_a_disabled_engine_signs_again(site):
+    """By the rights that the help names. OpenBao's roles keep their issuers, which get new ids."""
+    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    roles = {"staff": ROLE}
+    if "issuer_id" in site.read("hosts/config/ca"):
+        made = [
+            site.ask("PUT", f"hosts/issuers/import{n}", {"key_type": "ec"})["data"] for n in ("", "/next")
+        ]
+        roles |= {
+            "by-id": ROLE | {"issuer_ref": made[0]["issuer_id"]},
+            "by-name": ROLE | {"issuer_ref": "next"},
+        }
+    for name, role in (roles | {"otp": {"key_type": "otp", "default_user": "ada", "port": 2222}}).items():
+        site.ask("PUT", f"hosts/roles/{name}", role)
+    site.ask("PUT", "hosts/config/zeroaddress", {"roles": "otp"})
+    site.ask("PUT", "hosts/creds/otp", {"ip": "10.0.0.1"})
+
+    def state():
+        return (
+            {name: signer(site, name) for name in roles},
+            site.read("hosts/roles/staff"),
+            site.read("hosts/roles/otp"),
+        )
+
+    before = state()
+    assert len(set(before[0].values())) == len(roles)
+    site.back_up()
+    site.ask("DELETE", "sys/mounts/hosts")
+    site.use_token(RIGHTS)
+    done = site.restore("hosts/", "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
+    assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
+    assert "1 record cannot come back: unused one-time passwords" in done.err
+    assert "PRIVATE" not in done.out + done.err
+    assert state() == before
+    assert site.status("PUT", "hosts/sign/staff", {"public_key": USER, "valid_principals": "root"}) == 400
+    assert site.ask("PUT", "hosts/creds/otp", {"ip": "10.0.0.1"})["data"]["port"] == 2222
+
+    assert "nothing to restore" in site.restore("hosts/config/ca").out
+    site.ask("DELETE", "hosts/config/ca")
+    assert site.restore("hosts/config/ca").code == 0
+    assert signer(site, "staff") == before[0]["staff"]
+    site.ask("DELETE", "hosts/config/ca")
+    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    newer = signer(site, "staff")
+    refused = site.restore("hosts/config/ca", "--overwrite")
+    assert (refused.code, "another CA" in refused.err, signer(site, "staff")) == (1, True, newer)
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_an_issuer_comes_back_beside_a_newer_one(site):
+    """The server keeps its default, and the issuer that has taken the name."""
+    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    body = {"key_type": "ed25519", "set_default": True}
+    old = site.ask("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
+    site.back_up()
+    site.ask("DELETE", "hosts/issuer/main")
+    new = site.ask("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
+    assert "another issuer of this name" in site.restore("hosts/issuer/main").err
+    done = site.restore("hosts/issuer/main", "--into", "hosts/issuer/old")
+    assert (done.code, "the server keeps another one" in done.out) == (0, True), done.err
+    assert [site.read(f"hosts/{path}")["public_key"] for path in ("issuer/old", "config/ca")] == [old, new]
+    again = site.restore("hosts/", "-r", "-o", "json")
+    assert again.plan == {"hosts/issuer/main": "unchanged", "hosts/issuer/old": "only on server"}
