@@ -32,7 +32,8 @@ def test_the_demo() -> None:
     assert "vanished apps/billing/db" in told
     assert "vanished sys/policies/acl/billing" in told
     assert "only on server apps/billing/webhook" in told
-    assert "the folder and the policy are back, and the newer secret is still there" in told
+    assert "vanished transit/keys/cards" in told
+    assert "are back, the key decrypts, and the newer secret is still there" in told
 
 
 def test_a_session_is_recorded(tmp_path: Path) -> None:
