@@ -91,7 +91,7 @@ class OpenBackup:
     def secrets(self, path: str) -> Iterable[SecretEntry]:
         """What is below a path, sorted. The backup is verified, and the list need not fit into memory."""
         with self._reading() as source:
-            (mount, below), gaps = self._locate(source, path), Gaps()
+            (mount, below), gaps = self._locate(source, path, values=False), Gaps()
             found = list_secrets(source, self._keyrings, mount, below, gaps)
             self._finish(source, gaps)
             now = source.context.clock.now()
@@ -193,9 +193,9 @@ class OpenBackup:
             with unless_damaged(source, SecretNotInBackupError, SealUnsupportedError):
                 yield source
 
-    def _locate(self, source: SnapshotSource, path: str) -> tuple[Mount, str]:
+    def _locate(self, source: SnapshotSource, path: str, *, values: bool = True) -> tuple[Mount, str]:
         mount, name = locate(source, self._keyrings, "", path, self._warn)
-        check_named(mount)
+        check_named(mount, values=values)
         return mount, name
 
     def _finish(self, source: SnapshotSource, gaps: Gaps) -> None:

@@ -263,7 +263,7 @@ def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fau
     [
         (("kv/app/none",), ("old", "new"), 1, "it is not in the 5 opened backups"),
         (("kv/data/app/db",), ("old", "new"), 1, "as for kv get: kv/app/db"),
-        (("auth/token/roles",), ("old", "new"), 1, "only KV secrets and policies"),
+        (("auth/token/roles",), ("old", "new"), 1, "is token, and that type has no history"),
         (("kv", "--until", "2001-01-01"), ("new",), 5, "none of its 5 backups is selected"),
         (("kv",), ("missing",), 1, "missing"),
     ],

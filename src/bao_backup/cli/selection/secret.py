@@ -38,14 +38,16 @@ namespace_option = click.option(
 )
 
 
-def find_engine(opened: OpenSnapshot, namespace: str, path: str, *, raw: bool = False) -> tuple[Mount, str]:
+def find_engine(
+    opened: OpenSnapshot, namespace: str, path: str, *, raw: bool = False, values: bool = True
+) -> tuple[Mount, str]:
     """Find the engine of a path, and the secret's name in it.
 
-    Raises SecretNotInBackupError, and ConfigurationError for what is neither KV nor policies, unless `raw`.
+    Raises SecretNotInBackupError, and unless `raw` as `check_named`.
     """
     mount, name = locate(opened.source, opened.unsealed.keyrings, namespace, path, warner(opened))
     if not raw:
-        check_named(mount)
+        check_named(mount, values=values)
     return mount, name
 
 

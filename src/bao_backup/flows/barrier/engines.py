@@ -10,6 +10,7 @@ from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.core.recovery.names import has_names
 from bao_backup.flows.barrier.damage import raise_if_damaged
 from bao_backup.flows.barrier.secrets import find_mount, read_mounts
 from bao_backup.flows.catalog.source import SnapshotSource
@@ -42,9 +43,11 @@ def locate(
         raise
 
 
-def check_named(mount: Mount, hint: str = "bao-backup secrets list --raw shows its storage entries") -> None:
-    """Raise ConfigurationError unless this is a KV engine, or the policies."""
-    if not (mount.is_kv or mount.is_policies):
+def check_named(mount: Mount, *, values: bool = True) -> None:
+    """Raise ConfigurationError unless this is a KV engine or the policies, or only names are wanted."""
+    if not (mount.is_kv or mount.is_policies or (has_names(mount) and not values)):
         why = f"the engine at {mount.path} is {mount.type}, and only KV engines have named secrets"
-        policies = f"policies are below {POLICIES}; " if mount.type == "system" else ""
-        raise ConfigurationError("read secrets", why, hint=policies + hint)
+        hint = f"policies are below {POLICIES}; " if mount.type == "system" else ""
+        raise ConfigurationError(
+            "read secrets", why, hint=f"{hint}secrets list --raw shows its storage entries"
+        )

@@ -16,6 +16,7 @@ from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import Mount, MountCollector
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.errors.keys import KeysUnusableError, SealUnsupportedError
+from bao_backup.core.recovery.names import has_names
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.flows.barrier.damage import raise_if_damaged
 from bao_backup.flows.barrier.entries import skim
@@ -74,7 +75,9 @@ class Follower:
             del secrets  # frees its memory and its files first
             _, secrets, gaps = self._pass(source, keyrings, engines)
         self._expected = engines
-        self._passed |= {mount.engine_folder for mount in mounts.mounts} - engines.keys()
+        self._passed |= {
+            mount.engine_folder for mount in (*mounts.mounts, *mounts.auth_mounts)
+        } - engines.keys()
         raise_if_damaged(source, gaps)
         _raise_if_unreadable(source, gaps)
         closed = frozenset(name for name in of_mounts.closed if is_below(name, self._path))
@@ -88,7 +91,7 @@ class Follower:
     def _engines(self, mounts: MountCollector) -> dict[bytes, Mount]:
         """The followed engines among these. From now on, that includes those that have the path here."""
         found = {}
-        for mount in (*(each for each in mounts.mounts if each.is_kv), *mounts.policy_mounts):
+        for mount in filter(has_names, (*mounts.mounts, *mounts.auth_mounts, *mounts.policy_mounts)):
             folder, below = mount.engine_folder, self._below_of(mount)
             known = self._below.get(folder)
             if below is not None and not (known is not None and is_below(below, known)):

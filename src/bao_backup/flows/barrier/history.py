@@ -24,6 +24,7 @@ from bao_backup.core.errors.keys import (
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.recovery.history import BackupTimes, SecretChange, UnopenedBackup
+from bao_backup.core.recovery.names import has_names
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.barrier.following import Follower
@@ -211,8 +212,8 @@ def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Itera
     for name in closed:
         yield f"the sealed namespace {name} is left out; --namespace-keys {name[:-1]}=FILE opens it"
     for mount in mounts.mounts:
-        if not mount.is_kv and not mount.is_built_in and is_below(mount.full_path, path):
-            yield f"{mount.full_path} is left out: it is no KV engine"
+        if not has_names(mount) and not mount.is_built_in and is_below(mount.full_path, path):
+            yield f"{mount.full_path} is left out: its type, {mount.type}, has no history"
 
 
 def _not_found(path: str, mounts: MountCollector, opened: int, others: int) -> BaoBackupError:
@@ -227,8 +228,8 @@ def _not_found(path: str, mounts: MountCollector, opened: int, others: int) -> B
         mount, name = find_mount(mounts, "", path)
     except SecretNotInBackupError as error:
         return SecretNotInBackupError(doing, f"{why}; in the newest, {error.why}", hint=hint)
-    if not (mount.is_kv or mount.is_policies):
-        why = f"the engine at {mount.full_path} is {mount.type}; only KV secrets and policies have a history"
+    if not has_names(mount):
+        why = f"the engine at {mount.full_path} is {mount.type}, and that type has no history"
         return ConfigurationError(doing, why, hint=f"policies are below {POLICIES}")
     if mount.version == 2 and name.startswith(("data/", "metadata/")):
         hint = f"write the path as for kv get: {mount.full_path}{name.partition('/')[2]}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterator
 from functools import partial
 from itertools import groupby
@@ -23,6 +24,7 @@ from bao_backup.core.barrier.kv import (
 )
 from bao_backup.core.barrier.kv_names import NAME_KEYS, metadata_path, read_name_key
 from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.recovery.names import api_name, named_records
 from bao_backup.core.recovery.policies import INTERNAL_POLICIES
 from bao_backup.flows.barrier.secrets import is_below, read_folder, read_policy_value, read_value
 from bao_backup.flows.barrier.spill import Pair, Repeatable, Sorter, Spill
@@ -36,7 +38,7 @@ class ListedSecret(NamedTuple):
     stock: Stock
     #: None for an engine without versions.
     metadata: SecretMetadata | None = None
-    #: The current value, if it was asked for and can be read.
+    #: The current value, if it was asked for and can be read. For keys and roles: only a digest.
     fields: dict[str, Any] | None = None
 
     def __repr__(self) -> str:
@@ -60,6 +62,7 @@ class EngineReader:
     ) -> None:
         self._keyrings, self._mount, self._below, self._gaps = keyrings, mount, below, gaps
         self._found, self._values = found, values
+        self._named = named_records(mount)
         self._folder = below.rstrip("/").encode()
         #: The storage prefix of the metadata that it reads, and the key that may tell a longer one.
         self._names = mount.folder + METADATA
@@ -74,13 +77,17 @@ class EngineReader:
         if self._next is not None and self._next[0] <= last:
             return True
         prefixes = [self._mount.engine_folder + self._folder]
-        if self._mount.version == 2:
+        if self._named:
+            prefixes = [self._mount.engine_folder + each.encode() for each in self._named]
+        elif self._mount.version == 2:
             prefixes += [self._mount.folder + NAME_KEYS, self._names, self._mount.folder + SALT]
         return any(first <= prefix <= last or first.startswith(prefix) for prefix in prefixes)
 
     def take(self, path: bytes, value: bytes) -> None:
         """Read the next record of the engine."""
-        if (name := self._mount.unversioned_name(path)) is not None:
+        if self._named:
+            self._take_named(path, value)
+        elif (name := self._mount.unversioned_name(path)) is not None:
             self._take_unversioned(name, path, value)
         elif path.startswith(self._names):
             self._take_metadata(path, value)
@@ -105,6 +112,20 @@ class EngineReader:
         while self._next is not None:
             self._add_versioned(self._next[1], Stock.MISSING)
             self._next = next(self._waiting, None)
+
+    def _take_named(self, path: bytes, value: bytes) -> None:
+        stored = path[len(self._mount.engine_folder) :].decode("utf-8", "replace")
+        prefix = next((each for each in self._named if stored.startswith(each)), None)
+        if prefix is None:
+            return
+        # Vault Enterprise wraps keys with the seal. Their names are still known, so that is no gap.
+        gaps = Gaps()
+        text = gaps.decrypt(self._keyrings, path, value)
+        name = api_name(self._mount, prefix, stored, text or b"")
+        if is_below(name, self._below):
+            self._gaps.damaged = self._gaps.damaged or gaps.damaged
+            digest = None if text is None else {"digest": hashlib.sha256(text).hexdigest()}
+            self._add(name, Stock.of(digest), b"", digest)
 
     def _take_unversioned(self, name: str, path: bytes, value: bytes) -> None:
         if not is_below(name, self._below):

@@ -108,7 +108,7 @@ class Timeline:
         elif folder not in self._engines and not mount.is_policies:
             notes.append("new engine")
         change = self._change(step, kind, state, ", ".join(notes))
-        if self._values and new.fields is not None:
+        if self._values and new.fields is not None and (mount.is_kv or mount.is_policies):
             change = replace(change, fields=new.fields)
         return msgspec.msgpack.encode(_Known(state, msgspec.json.encode(change), _order(step, change), alive))
 

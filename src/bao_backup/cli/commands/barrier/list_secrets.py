@@ -34,7 +34,7 @@ Examples:
 @click.argument("what", metavar="FILE|KEY")
 @click.argument("path", default="")
 @namespace_option
-@click.option("--raw", is_flag=True, help="List storage entries. For engines other than KV.")
+@click.option("--raw", is_flag=True, help="List storage entries, of any engine.")
 def list_command(
     *,
     opening: Opening,
@@ -44,7 +44,7 @@ def list_command(
     namespace: str,
     raw: bool,
 ) -> None:
-    """List the secrets below PATH, or the policies in sys/policies/acl. Prints no value.
+    """List the secrets, keys, CAs or roles below PATH, or the policies in sys/policies/acl. Prints no value.
 
     Without PATH, list the engines: of the selected namespace, or else of all. With --raw, also list the
     auth methods, and the areas by which `diff` and warnings name them.
@@ -52,7 +52,7 @@ def list_command(
     with opening.open(what) as opened:
         snapshot, keyrings, gaps = opened.source, opened.unsealed.keyrings, Gaps()
         if path.strip("/"):
-            mount, below = find_engine(opened, namespace, path, raw=raw)
+            mount, below = find_engine(opened, namespace, path, raw=raw, values=False)
             found = (list_entries if raw else list_secrets)(snapshot, keyrings, mount, below, gaps)
             with opened.reporter.aside():
                 _print_secrets(mount, found, output, snapshot.context.clock.now())

@@ -1,0 +1,72 @@
+"""`secrets list` and `history` name keys, CAs and roles by the paths that a real server reads."""
+
+import json
+
+import pytest
+from tests.harness.openbao.logins import TokenIssuer
+
+from bao_backup.cli.main import main
+
+pytestmark = pytest.mark.servers
+
+#: A mount -> its type, and what is written there.
+MOUNTS = {
+    "cards": ("transit", {"keys/a": {}, "keys/b": {}}),
+    "hosts": (
+        "ssh",
+        {"config/ca": {"key_type": "ed25519"}, "roles/a": {"key_type": "otp", "default_user": "a"}},
+    ),
+    "ca": (
+        "pki",
+        {
+            "root/generate/internal": {"common_name": "a", "key_type": "ec", "issuer_name": "main"},
+            "roles/a": {},
+        },
+    ),
+    "db": ("database", {"roles/a": {"db_name": "none"}}),
+    "auth/apps": ("approle", {"role/a": {"token_ttl": 60}, "role/b": {"token_ttl": 60}}),
+    "auth/staff": ("cert", {"certs/a": {"certificate": TokenIssuer().certificate}}),
+}
+
+
+def test_list_and_history(site, tmp_path, capfd):
+    """History leads to the backup that has a lost key, and shows nothing of a record, even with --values."""
+    target, keys = f"--target=file://{tmp_path}/target", f"--unseal-keys={site.keys}"
+    server = (f"--address={site.cluster.leader().url}", f"--ca-file={site.cluster.ca_file}")
+    (tmp_path / "target").mkdir()
+
+    def run(*arguments):
+        capfd.readouterr()
+        code, (out, err) = main([*arguments, "-o", "json"]), capfd.readouterr()
+        assert code == 0, err
+        return json.loads(out)
+
+    for path, (kind, writes) in MOUNTS.items():
+        site.ask("PUT", f"sys/{path}" if "/" in path else f"sys/mounts/{path}", {"type": kind})
+        for name, body in writes.items():
+            site.ask("PUT", f"{path}/{name}", body)
+    site.back_up()
+    for path, (_, writes) in MOUNTS.items():
+        listed = [each["path"] for each in run("secrets", "list", str(site.snapshot), path, keys)]
+        assert len(listed) == len(writes), listed
+        assert all(site.read(each) for each in listed), listed
+    assert run("secrets", "list", str(site.snapshot), "ca/issuer", keys) == [{"path": "ca/issuer/main"}]
+
+    first = run("backup", target, *server, f"--token-file={site.token}")["key"]
+    site.ask("PUT", "cards/keys/a/config", {"deletion_allowed": True})
+    site.ask("DELETE", "cards/keys/a")
+    site.ask("PUT", "cards/keys/b/rotate")
+    site.ask("DELETE", "auth/apps/role/a")
+    second = run("backup", target, *server, f"--token-file={site.token}")["key"]
+    for path, expected in {
+        "cards": [("vanished", "cards/keys/a", first), ("changed", "cards/keys/b", second)],
+        "auth/apps/role": [("vanished", "auth/apps/role/a", first)],
+    }.items():
+        changes = run("secrets", "history", target, path, keys, "--values")["changes"]
+        assert not any("fields" in each for each in changes)
+        later = [
+            (each["change"], each["path"], each["restoreFrom"])
+            for each in changes
+            if each["change"] != "found"
+        ]
+        assert later == expected
