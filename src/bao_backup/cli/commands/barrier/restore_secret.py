@@ -45,6 +45,10 @@ The token needs these permissions; list only with --recursive:
   transit        ENGINE/keys/NAME       read, list
                  ENGINE/restore/NAME    update
                  ENGINE/config/keys, ENGINE/cache-config: read, update
+  SSH            ENGINE/config/*        read, update
+                 ENGINE/roles/NAME      read, update, list
+                 ENGINE/issuers/        list; issuer/*: read, on OpenBao
+                 ENGINE/issuers/import* update, on OpenBao
   --enable       sys/mounts, sys/auth   read, also for a namespace
                  sys/mounts/ENGINE      update
                  sys/auth/METHOD        update, sudo; .../tune: also read
@@ -100,7 +104,7 @@ def restore_command(  # noqa: PLR0913 - its options
     new versions, with their metadata, and names each old version that this destroys. It leaves alone what
     somebody changes meanwhile. After an interruption, the same command goes on.
 
-    Roles of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway server, as `browse`
+    Roles of engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway server, as `browse`
     starts it. An AppRole gets its role id back. Secret ids and passwords are not restorable. A key
     that the server has is never replaced. The path of a namespace restores all that is in it.
     """
