@@ -104,9 +104,10 @@ def restore_command(  # noqa: PLR0913 - its options
     new versions, with their metadata, and names each old version that this destroys. It leaves alone what
     somebody changes meanwhile. After an interruption, the same command goes on.
 
-    Roles of engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway server, as `browse`
-    starts it. An AppRole gets its role id back. Secret ids and passwords are not restorable. A key
-    that the server has is never replaced. The path of a namespace restores all that is in it.
+    Roles of engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway
+    server, as `browse` starts it. An AppRole gets its role id back. Secret ids and passwords are not
+    restorable. A key that the server has is never replaced. The path of a namespace restores all that is in
+    it.
     """
     from bao_backup.executor.item_restore import ItemRequest, ItemRestore
 
