@@ -140,7 +140,9 @@ class ItemRestore:
             restore.path, restore.incomplete = restore.path or path, planner.incomplete
             # As for a secret, naming one role asks for it, whatever the server has.
             overwrite = request.overwrite or not request.recursive
-            restore.plan(branch.items, overwrite=overwrite, whole_folder=request.recursive)
+            # That does not hold for the configuration that --enable brings along.
+            only = path if request.enable and not request.overwrite else ""
+            restore.plan(branch.items, overwrite=overwrite, whole_folder=request.recursive, only=only)
         return restore
 
 
@@ -218,9 +220,8 @@ class _Planner:
             if related and not path.startswith(tuple(skipped)) and not self._add_namespace(path, top):
                 skipped.append(path)
         for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
-            own = mount.is_built_in or mount.type == "token"
             if mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped)):
-                if not own:
+                if not _is_own(mount):
                     self._add_mount(mount, "", alone=False)
                 elif mount.type == "identity":
                     self._warn_of_identities(mount)
@@ -262,12 +263,12 @@ class _Planner:
 
     def _add_mount(self, mount: Mount, name: str, *, alone: bool) -> None:
         session, enable, stored = self._session, self._request.enable, OpenEngine(self._backup, mount)
-        if not (mount.is_policies or mount.is_built_in) and not self._enable(mount, alone=alone):
+        if not (mount.is_policies or _is_own(mount)) and not self._enable(mount, alone=alone):
             return
         known = _has_secrets(mount) or (
             kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
         )
-        if not (known or name or mount.is_built_in) and self._request.recursive:
+        if not (known or name or _is_own(mount)) and self._request.recursive:
             if count := sum(1 for _ in stored.names()):
                 why = f"what a mount of the type {mount.type} holds is not restorable"
                 self._leave_out(mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up anew")
@@ -337,6 +338,11 @@ class _Planner:
 
 def _has_secrets(mount: Mount) -> bool:
     return mount.is_kv or mount.is_policies
+
+
+def _is_own(mount: Mount) -> bool:
+    """Whether the server enables it itself."""
+    return mount.is_built_in or mount.type == "token"
 
 
 def _below(folder: str, items: Iterable[Item], guards: str) -> Iterator[Item]:

@@ -26,6 +26,11 @@ def entry(site, table, path):
     return {name: value for name, value in site.read(table)[path].items() if name not in ("uuid", "accessor")}
 
 
+def delete_namespace(site, path):
+    """A server deletes it in the background."""
+    wait_until("the deletion", lambda: site.status("DELETE", path) and site.read(path) is None, seconds=60)
+
+
 def test_a_kv_engine_comes_back_as_it_was(site):
     """With version, tuning and limits. After a failure in between, the same command goes on."""
     site.enable("apps", 2)
@@ -58,6 +63,11 @@ def test_a_kv_engine_comes_back_as_it_was(site):
         ["db"],
         before[1],
     )
+    site.ask("PUT", "apps/config", {"max_versions": 7})
+    one = site.restore("apps/db", "--enable", "-o", "json")
+    assert one.plan == {"apps/config": "changed", "apps/db": "overwrite"}
+    assert (one.code, site.read("apps/config")["max_versions"]) == (0, 7)
+    assert "its auth method is token" in site.restore("auth/token/", *WHOLE).err
     site.ask("DELETE", "sys/mounts/apps")
     site.ask("PUT", "sys/mounts/apps", {"type": "transit"})
     assert "a mount of the type transit there" in site.restore("apps/", *WHOLE).err
@@ -138,20 +148,15 @@ def test_a_namespace_comes_back_with_all_in_it(site):
     site.ask("PUT", "shop/identity/group", {"name": "staff"})
     site.back_up()
 
-    def delete(path):
-        wait_until(
-            "the deletion", lambda: site.status("DELETE", path) and site.read(path) is None, seconds=60
-        )
-
-    delete("shop/sys/namespaces/eu")
+    delete_namespace(site, "shop/sys/namespaces/eu")
     binary = ("--server-binary", str(site.cluster.binary))
     assert "--enable" in site.restore("shop/eu/cards/keys/a").err
     assert "--enable" in site.restore("shop/eu", "-r").err
     assert site.restore("shop/eu/cards/keys/a", "--enable").code == 0
     partly = site.restore("/", "--namespace", "shop/eu", "-r", "-o", "json")
     assert (partly.code, partly.plan["shop/eu/empty/"]) == (1, "left out"), partly.err
-    delete("shop/sys/namespaces/eu")
-    delete("sys/namespaces/shop")
+    delete_namespace(site, "shop/sys/namespaces/eu")
+    delete_namespace(site, "sys/namespaces/shop")
 
     done = site.restore("shop/", *WHOLE, *binary)
     assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
@@ -168,5 +173,22 @@ def test_a_namespace_comes_back_with_all_in_it(site):
     }
     again = site.restore("shop/eu/", *WHOLE)
     assert (again.code, set(again.plan.values())) == (0, {"unchanged"}), again.err
-    delete("shop/sys/namespaces/eu")
-    delete("sys/namespaces/shop")
+    delete_namespace(site, "shop/sys/namespaces/eu")
+    delete_namespace(site, "sys/namespaces/shop")
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_a_namespace_does_not_come_back_without_its_seal(site, tmp_path):
+    """It would be open to whoever unseals the cluster."""
+    seal = {"seal": 'seal "shamir" {\n shares = 1\n threshold = 1\n}'}
+    shares = site.ask("PUT", "sys/namespaces/bank", seal)["data"]["key_shares"]
+    key = (shares if isinstance(shares, list) else next(iter(shares.values())))[0]
+    (tmp_path / "bank").write_text(key)
+    site.status("PUT", "sys/namespaces/bank/unseal", {"key": key})
+    site.enable("kv", 1, "bank/")
+    site.back_up()
+    delete_namespace(site, "sys/namespaces/bank")
+    assert "give --namespace-keys bank=FILE" in site.restore("bank/", *WHOLE).err
+    refused = site.restore("bank/", *WHOLE, "--namespace-keys", f"bank={tmp_path}/bank")
+    assert (refused.code, "a seal of its own" in refused.err) == (1, True), refused.err
+    assert site.read("sys/namespaces/bank") is None

@@ -45,6 +45,7 @@ def test_list_and_history(site, tmp_path, capfd):
         site.ask("PUT", f"sys/{path}" if "/" in path else f"sys/mounts/{path}", {"type": kind})
         for name, body in writes.items():
             site.ask("PUT", f"{path}/{name}", body)
+    site.read("cards/wrapping_key")
     site.back_up()
     for path, (_, writes) in MOUNTS.items():
         listed = [each["path"] for each in run("secrets", "list", str(site.snapshot), path, keys)]

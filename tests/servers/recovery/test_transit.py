@@ -63,6 +63,7 @@ def test_a_disabled_engine_comes_back(site):
     old["trimmed"] = encrypt(site, "trimmed", key_version=2)
     site.ask("PUT", "cards/config/keys", {"disable_upsert": True})
     site.ask("PUT", "cards/cache-config", {"size": 50})
+    site.read("cards/wrapping_key")
     before = {name: site.read(f"cards/keys/{name}") for name in keys}
     site.back_up()
     site.ask("DELETE", "sys/mounts/cards")
@@ -85,6 +86,7 @@ def test_a_disabled_engine_comes_back(site):
     ]
     assert (done.code, done.plan) == (0, dict.fromkeys(paths, "create")), done.err
     assert "bao-backup accept" in done.err
+    assert "1 record cannot come back: the engine makes a new wrapping key" in done.err
     for name in keys:
         after = site.read(f"cards/keys/{name}")
         assert after.pop("restore_info")

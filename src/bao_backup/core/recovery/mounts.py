@@ -59,7 +59,8 @@ def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
     """The item that creates a namespace, such as "team/a/". Parents come first."""
     parent, slash, name = path[:-1].rpartition("/")
     note = (
-        "creates the namespace; its tokens, leases, entities, groups, MFA rules and quotas do not come back"
+        "creates the namespace; its tokens, token roles, leases, entities, groups, MFA rules, "
+        "password policies and quotas do not come back"
     )
     body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)

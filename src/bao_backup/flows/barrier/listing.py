@@ -116,7 +116,7 @@ class EngineReader:
     def _take_named(self, path: bytes, value: bytes) -> None:
         stored = path[len(self._mount.engine_folder) :].decode("utf-8", "replace")
         prefix = next((each for each in self._named if stored.startswith(each)), None)
-        if prefix is None:
+        if prefix is None or "/" in stored[len(prefix) :]:  # such as transit's own key for imports
             return
         # Vault Enterprise wraps keys with the seal. Their names are still known, so that is no gap.
         gaps = Gaps()

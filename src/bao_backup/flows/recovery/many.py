@@ -84,13 +84,19 @@ class ManyRestore:
         """The number of items that the plan writes."""
         return sum(count for action, count in self.counts.items() if action.writes)
 
-    def plan(self, items: Iterable[Item], *, overwrite: bool, whole_folder: bool = True) -> None:
-        """Compare each item with the server. `whole_folder`: also find what only the server has."""
+    def plan(
+        self, items: Iterable[Item], *, overwrite: bool, whole_folder: bool = True, only: str = ""
+    ) -> None:
+        """Compare each item with the server. `whole_folder`: also find what only the server has.
+
+        With `only`, no other item than that of this name, in any case, is overwritten.
+        """
         compared = 0
 
         def take(item: Item, found: Found | None) -> None:
             nonlocal compared
-            action, name = decide(item, found, overwrite=overwrite), item.name.encode()
+            replaces = overwrite and only.lower() in ("", item.name.lower())
+            action, name = decide(item, found, overwrite=replaces), item.name.encode()
             notes = [item.absent] if found is None else [found.note]
             if found is not None and action.writes:
                 notes += [found.loss, found.warning, item.note]
@@ -102,7 +108,7 @@ class ManyRestore:
                 self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
             elif found is not None and found.presence is Presence.KEPT:
                 self.kept += 1
-                if overwrite and not self._not_replaced:
+                if replaces and not self._not_replaced:
                     self._not_replaced = f"{self._destination.path(item.name)}: {found.note}"
             compared += 1
             self._report(f"{compared:,} compared with the server")

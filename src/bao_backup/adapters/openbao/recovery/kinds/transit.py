@@ -14,7 +14,7 @@ import msgspec
 
 from bao_backup.adapters.openbao.recovery.kind import Kind, Part, Setting, StoredEngine, unknown_form
 from bao_backup.adapters.openbao.recovery.session import Session
-from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
 
 #: What the record and the API both call the same.
@@ -25,6 +25,8 @@ _FLAGS = (
     "min_decryption_version",
     "min_encryption_version",
 )
+#: The engine stores its own key for imports among the others.
+_WRAPPING = "import/"
 _BESIDE = "a key is never replaced: --into restores the backup's beside it"
 
 
@@ -62,7 +64,7 @@ class Keys(Part):
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Join the two records of each key."""
         if name is not None:
-            if (policy := backup.record(f"policy/{name}")) is not None:
+            if not name.startswith(_WRAPPING) and (policy := backup.record(f"policy/{name}")) is not None:
                 yield _item(name, policy, backup.record(f"archive/{name}") or b"")
             return
         archives = backup.records("archive/")
@@ -70,7 +72,8 @@ class Keys(Part):
         for each, policy in backup.records("policy/"):
             while archive is not None and archive[0] < each:
                 archive = next(archives, None)
-            yield _item(each, policy, archive[1] if archive is not None and archive[0] == each else b"")
+            if not each.startswith(_WRAPPING):
+                yield _item(each, policy, archive[1] if archive is not None and archive[0] == each else b"")
 
     def look(self, item: Item) -> Found:
         """No API returns a digest of a key, so its versions are known by the second of their creation."""
@@ -139,15 +142,13 @@ def _created(version: Any) -> int | None:
 
 
 def _parts(session: Session, engine: str) -> Sequence[Part]:
-    return (
-        Keys(session, engine, "keys/"),
-        Setting(session, engine, "config/keys"),
-        Setting(session, engine, "cache-config", record="config/cache"),
-    )
+    cache = Setting(session, engine, "cache-config", record="config/cache")
+    cache.stage = Stage.ITEM  # no key depends on it
+    return Keys(session, engine, "keys/"), Setting(session, engine, "config/keys"), cache
 
 
 TRANSIT = Kind(
     _parts,
     dict.fromkeys(("policy/", "archive/", "config/keys", "config/cache"), "")
-    | {"import/": "the engine makes a new wrapping key, so wrap keys anew that are not imported yet"},
+    | {f"policy/{_WRAPPING}": "the engine makes a new wrapping key; wrap pending imports anew"},
 )

@@ -1,0 +1,43 @@
+"""A transit key is restored only from two records that fit together. Real ones: `tests/servers/recovery`."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from bao_backup.adapters.openbao.recovery.kinds.transit import Keys
+
+VERSION = {"key": "c2VjcmV0", "time": "2026-11-22T02:00:00Z", "creation_time": 1795312800}
+FLAGS = dict.fromkeys(("exportable", "allow_plaintext_backup", "deletion_allowed"), False)
+NUMBERS = dict.fromkeys(
+    ("latest_version", "archive_version", "min_decryption_version", "min_encryption_version"), 1
+)
+POLICY = {"type": 0, "keys": {"1": VERSION}} | FLAGS | NUMBERS
+ARCHIVE = {"keys": [VERSION, VERSION]}
+
+
+@pytest.mark.parametrize(
+    ("policy", "archive", "known"),
+    [
+        (POLICY, ARCHIVE, True),
+        (POLICY, None, False),
+        (POLICY, {"keys": "other"}, False),
+        (POLICY | {"latest_version": 2}, ARCHIVE, False),
+        (POLICY | {"type": "aes"}, ARCHIVE, False),
+        ({"type": 0, "keys": {"1": VERSION}} | NUMBERS, ARCHIVE, False),
+        ([], ARCHIVE, False),
+    ],
+)
+def test_an_unknown_form_is_named(policy, archive, known):
+    """Alone or among others, and never with the archive of another key."""
+    stored = {"archive/a": ARCHIVE, "archive/b": archive, "archive/c": ARCHIVE, "policy/b": policy}
+    records = {name: json.dumps(value).encode() for name, value in stored.items() if value is not None}
+    backup = SimpleNamespace(
+        record=records.get,
+        records=lambda top: (
+            (name[len(top) :], text) for name, text in records.items() if name.startswith(top)
+        ),
+    )
+    for name in ("b", None):
+        (item,) = Keys(None, "transit/", "keys/").load(backup, name)
+        assert (item.name, item.unreadable, bool(item.data)) == ("b", not known, known)
