@@ -62,10 +62,23 @@ class Call:
 
 def within(seconds: float, work: Callable[[], T]) -> T:
     """Return what `work` returns. Raises its error, or TimeoutError, which is an OSError."""
-    returned: list[T] = []
-    call, until = Call(lambda: returned.append(work())), time.monotonic() + seconds
-    while not call.has_ended():
-        if time.monotonic() >= until:
-            raise TimeoutError(errno.ETIMEDOUT, f"no answer within {seconds:g} s")
-    call.raise_its_error()
-    return returned[0]
+    return OneAtATime().within(seconds, work)
+
+
+class OneAtATime:
+    """`within` for a thread that asks again and again: it leaves at most one thread behind."""
+
+    def __init__(self) -> None:
+        self._last: Call | None = None
+
+    def within(self, seconds: float, work: Callable[[], T]) -> T:
+        """As the function. Raises TimeoutError at once while an earlier call is blocked."""
+        returned: list[T] = []
+        if self._last is None or self._last.has_ended(0):
+            self._last, until = Call(lambda: returned.append(work())), time.monotonic() + seconds
+            while not (ended := self._last.has_ended()) and time.monotonic() < until:
+                pass
+            if ended:
+                self._last.raise_its_error()
+                return returned[0]
+        raise TimeoutError(errno.ETIMEDOUT, f"no answer within {seconds:g} s")

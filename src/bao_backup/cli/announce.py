@@ -82,12 +82,7 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         print_message(f"warning: {error.message}")
 
     notifiers = {}
-    try:
-        receivers = within(FILE_SECONDS, notify.receivers(command=name).read)
-    except TimeoutError as error:
-        print_message(f"warning: read the receivers: {error.strerror}")
-        receivers = notify._replace(file=None).receivers(command=name).read()
-    for receiver, opened in receivers.items():
+    for receiver, opened in notify.receivers(command=name).read().items():
         if isinstance(opened, BaoBackupError):
             warn(opened)
         else:

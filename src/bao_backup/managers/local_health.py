@@ -10,8 +10,10 @@ from bao_backup.adapters.local.clusters import ClusterRow, Clusters
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.documents import ClusterEntry
 from bao_backup.adapters.local.runtime import LocalRuntime
+from bao_backup.blocking import FILE_SECONDS, OneAtATime
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding, found
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.managers.health import HealthBoard, KnownCluster
@@ -32,12 +34,21 @@ class LocalClusters:
     def __init__(self, runtime: LocalRuntime) -> None:
         self._documents = runtime.documents
         self._file = runtime.database.file
+        self._disk = OneAtATime()
 
     def versions(self) -> Mapping[str, object]:
         """As `ClusterSource.versions`."""
+
+        def read() -> dict[str, int]:
+            with closing(Database(self._file, Access.READ)) as database:
+                return Clusters(database).versions()
+
         entries = self._documents.entries
-        with closing(Database(self._file, Access.READ)) as database:
-            versions = Clusters(database).versions()
+        try:
+            versions = self._disk.within(FILE_SECONDS, read)
+        except TimeoutError as error:
+            doing, hint = f"read the manager's state {self._file}", "check that its disk answers"
+            raise ConfigurationError(doing, str(error.strerror), hint=hint) from error
         return {uid: (versions.get(uid), entry) for uid, entry in entries.items()}
 
     def read(self, uids: Iterable[str]) -> Iterator[tuple[str, KnownCluster]]:

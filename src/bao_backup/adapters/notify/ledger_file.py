@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from bao_backup.blocking import FILE_SECONDS, within
+from bao_backup.blocking import FILE_SECONDS, OneAtATime
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.ownership import open_file, why_of
 
@@ -15,10 +15,11 @@ class LedgerFile:
 
     def __init__(self, file: Path) -> None:
         self._file = file
+        self._disk = OneAtATime()
 
     def load(self) -> bytes:
         try:
-            return within(FILE_SECONDS, self._file.read_bytes)
+            return self._disk.within(FILE_SECONDS, self._file.read_bytes)
         except FileNotFoundError:
             return b""
         except OSError as error:
@@ -26,7 +27,7 @@ class LedgerFile:
 
     def save(self, content: bytes) -> None:
         try:
-            within(FILE_SECONDS, lambda: self._write(content))
+            self._disk.within(FILE_SECONDS, lambda: self._write(content))
         except OSError as error:
             raise self._error("write", error) from error
 

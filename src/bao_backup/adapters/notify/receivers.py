@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.notify.http import KumaPush, Ping, Webhook
 from bao_backup.adapters.notify.incidents import Incidents
 from bao_backup.adapters.notify.services import AppriseService
+from bao_backup.blocking import FILE_SECONDS, OneAtATime
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.notify.message import Kind, Message
@@ -135,6 +136,7 @@ class Receivers:
         self._lines, self._path, self._optional = tuple(lines), path, optional
         self._commands = dict.fromkeys(parse_receivers(lines), command)
         self._of_path: list[str] = []
+        self._disk = OneAtATime()
         self._opened: dict[Receiver, Notifier | BaoBackupError] = {}
 
     def read(self) -> dict[str, Notifier | BaoBackupError]:
@@ -164,14 +166,19 @@ class Receivers:
         shown = "--notify-file" if ":/" in str(path) else path  # somebody gave it a URL
         doing, hint = f"read the receivers in {shown}", "check the file, or the Secret"
         text_of = partial(read_text, doing=doing, limit=LIST, hint=hint)
-        try:
-            if path is None or (optional and not path.exists()):
+        if path is None:
+            return []
+
+        def read() -> list[str]:
+            if optional and not path.exists():
                 return []
-            if path.is_dir():
-                files = sorted(each for each in path.iterdir() if not each.name.startswith("."))
-                lines = [f"{each.name}={' '.join(text_of(each).split())}" for each in files]
-            else:
-                lines = text_of(path).splitlines()
+            if not path.is_dir():
+                return text_of(path).splitlines()
+            files = sorted(each for each in path.iterdir() if not each.name.startswith("."))
+            return [f"{each.name}={' '.join(text_of(each).split())}" for each in files]
+
+        try:
+            lines = self._disk.within(FILE_SECONDS, read)
         except OSError as error:
             why = (error.strerror or "failed").lower()
         else:

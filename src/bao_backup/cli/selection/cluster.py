@@ -22,7 +22,7 @@ from bao_backup.core.run.environment import from_environment
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN
-from bao_backup.terminal.output import ShareablePath, print_message
+from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
     from bao_backup.adapters.documents import Document
@@ -45,7 +45,7 @@ verbose_option = click.option(
 
 secrets_option = click.option(
     "--secrets",
-    type=ShareablePath(path_type=Path, file_okay=False),
+    type=click.Path(path_type=Path, file_okay=False),
     envvar="BAO_BACKUP_SECRETS",
     help="Folder with one folder for each Secret. Default: `secrets` beside the configuration.",
 )
@@ -57,7 +57,7 @@ def source_options(command: F) -> F:
         click.option(
             "--config",
             "-c",
-            type=ShareablePath(path_type=Path),
+            type=click.Path(path_type=Path),
             envvar="BAO_BACKUP_CONFIG",
             help="File or folder with OpenBaoCluster documents; - for standard input. Default:"
             " BAO_BACKUP_CONFIG, or else the variables of a Job.",
