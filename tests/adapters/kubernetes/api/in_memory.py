@@ -15,11 +15,12 @@ from typing import Any, TypeVar
 from urllib.parse import parse_qs, urlsplit
 
 from aiohttp import web
-from kubernetes_asyncio.client import ApiClient, Configuration
+from kubernetes_asyncio.client import Configuration
 from tests.harness.kubernetes.api_request import ApiRequest, Place, parse
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import Kind, KubernetesApi, path_of
+from bao_backup.adapters.kubernetes.api.connection import open_client
 
 Json = dict[str, Any]
 T = TypeVar("T")
@@ -166,7 +167,7 @@ async def client_of(url: str, *, token: str = "", seconds: float = 5.0) -> Async
     configuration = Configuration(host=url)
     if token:
         configuration.api_key["BearerToken"] = f"Bearer {token}"
-    async with ApiClient(configuration) as client:
+    async with open_client(configuration) as client:
         yield KubernetesApi(client, timeout=seconds)
 
 

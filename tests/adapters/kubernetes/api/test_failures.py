@@ -14,6 +14,7 @@ from tests.adapters.kubernetes.api.in_memory import client_of, served
 from tests.harness.kubernetes.api_rules import failure
 from tests.harness.ports import free_ports
 
+from bao_backup.adapters.kubernetes.api import credentials
 from bao_backup.adapters.kubernetes.api.client import LEASES, KubernetesApi
 from bao_backup.core.errors.kubernetes import (
     KubernetesDeniedError,
@@ -62,6 +63,26 @@ def test_the_token_goes_to_the_server_only() -> None:
     assert error.message.startswith(
         "ask the Kubernetes API to GET /apis/coordination.k8s.io/v1/namespaces/vault/leases/a: no; "
     )
+
+
+@pytest.mark.parametrize("status", [200, 502])
+def test_an_answer_without_end(monkeypatch, status):
+    """It would take all memory, in a call and in a watch."""
+    monkeypatch.setattr(credentials, "LARGEST_ANSWER", 100_000)
+
+    async def endless(request):
+        answer = web.StreamResponse(status=status)
+        await answer.prepare(request)
+        await answer.write(b" " * 200_000)
+        await asyncio.sleep(60)
+
+    async def watch():
+        async with served(endless) as url, client_of(url, seconds=60) as api:
+            await anext(api.watch(LEASES, "vault", "1"))
+
+    assert "limit of 100,000 bytes" in failing(endless, seconds=60).why
+    with pytest.raises(KubernetesUnreachableError, match="limit of 100,000 bytes"):
+        asyncio.run(watch())
 
 
 def test_no_answer_in_time() -> None:

@@ -20,6 +20,7 @@ import aiohttp
 import msgspec
 from kubernetes_asyncio.client import ApiClient, ApiException
 
+from bao_backup.adapters.kubernetes.api.credentials import check_size
 from bao_backup.core.documents.groups import API_VERSIONS
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.kubernetes import (
@@ -131,10 +132,13 @@ class KubernetesApi:
                         error = translate(doing, answer.status, await answer.read())
                     raise _lost(doing, error.why) if isinstance(error, KubernetesRefusedError) else error
         async with answer:
-            rest, works_from = b"", time.monotonic() + SHORTEST_WATCH
+            rest, works_from = bytearray(), time.monotonic() + SHORTEST_WATCH
             while piece := await _next_piece(answer):
-                *lines, rest = (rest + piece).split(b"\n")
-                for line in filter(bytes.strip, lines):
+                rest += piece
+                with self._translated(doing):
+                    check_size(len(rest))
+                *lines, rest = rest.split(b"\n") if b"\n" in piece else [rest]
+                for line in filter(bytearray.strip, lines):
                     works_from = -inf
                     yield _event(doing, line)
         if time.monotonic() < works_from:
@@ -329,7 +333,7 @@ class _Event(msgspec.Struct):
     object: Json
 
 
-def _event(doing: str, line: bytes) -> tuple[str, Json]:
+def _event(doing: str, line: bytearray) -> tuple[str, Json]:
     try:
         event = msgspec.json.decode(line, type=_Event)
     except (msgspec.DecodeError, RecursionError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 import time
 from hashlib import sha256
@@ -10,7 +11,7 @@ from http import HTTPStatus
 from math import inf
 from typing import Any
 
-from aiohttp import ClientError, ClientSession
+from aiohttp import ClientError, ClientResponse, ClientSession
 from kubernetes_asyncio.client import ApiException, Configuration
 from kubernetes_asyncio.client.rest import RESTClientObject
 
@@ -22,13 +23,34 @@ from bao_backup.user_input import LIST, read_bytes
 READ_EVERY = 60.0
 #: Seconds between two renewals at least, and for one at most.
 PAUSE, TIMEOUT = 5.0, 20.0
+#: Bytes of one answer, or of one event of a watch. A page has 500 objects, most of them of a few kilobytes.
+LARGEST_ANSWER = 250_000_000
+
+
+def check_size(size: int) -> None:
+    """Raise OSError if an answer is too large."""
+    if size > LARGEST_ANSWER:
+        raise OSError(errno.EMSGSIZE, f"the answer is larger than the limit of {LARGEST_ANSWER:,} bytes")
+
+
+class _LimitedResponse(ClientResponse):
+    async def read(self) -> bytes:
+        """The body, which can be read once."""
+        body = bytearray()
+        async with self:
+            async for piece in self.content.iter_any():
+                body += piece
+                check_size(len(body))
+        return bytes(body)
 
 
 def use_own_session(transport: RESTClientObject, configuration: Configuration) -> RESTClientObject:
     """Replace the library's session, which would send a password from ~/.netrc in place of the token."""
     theirs = transport.pool_manager
     headers = configuration.impersonation if isinstance(configuration, Login) else None
-    transport.pool_manager = ClientSession(connector=theirs.connector, headers=headers)
+    transport.pool_manager = ClientSession(
+        connector=theirs.connector, headers=headers, response_class=_LimitedResponse
+    )
     theirs.detach()
     return transport
 
