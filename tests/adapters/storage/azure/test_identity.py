@@ -90,6 +90,27 @@ def test_identity(credentials: dict[str, str], environment: dict[str, str], iden
     assert chosen(credentials, environment).identity == identity
 
 
+@pytest.mark.parametrize(
+    ("allowed", "more", "kind"),
+    [
+        ("", {}, "AzLogin"),
+        ("prod", {}, "ManagedIdentity"),
+        ("ManagedIdentityCredential", {}, "ManagedIdentity"),
+        ("prod", POD | CERTIFICATE, "ClientCertificate"),
+        ("WorkloadIdentityCredential", POD | CERTIFICATE, "FederatedToken"),
+        ("dev", POD | CERTIFICATE, "AzLogin"),
+        ("AzureCliCredential", POD, "AzLogin"),
+    ],
+)
+def test_the_variable_that_narrows_the_choice(tmp_path, monkeypatch, allowed, more, kind):
+    """AZURE_TOKEN_CREDENTIALS keeps a person's login away from a server."""
+    (tmp_path / "azureProfile.json").write_text('{"subscriptions": [{}]}')
+    (tmp_path / "az").touch(0o700)
+    monkeypatch.setattr("bao_backup.adapters.storage.azure.identity.is_allowed", lambda _: True)
+    login = {"AZURE_CONFIG_DIR": str(tmp_path), "PATH": str(tmp_path), "AZURE_TOKEN_CREDENTIALS": allowed}
+    assert type(chosen({}, login | more).identity).__name__ == kind
+
+
 def test_the_usual_authority() -> None:
     """Without a variable it is the public cloud's."""
     of_pod = {name: value for name, value in POD.items() if name != "AZURE_AUTHORITY_HOST"}

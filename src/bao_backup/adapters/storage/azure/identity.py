@@ -246,13 +246,15 @@ def ambient_identity(
 ) -> Application | AzLogin | ManagedIdentity:
     """The identity of the environment. `given` may have clientId and tenantId."""
     file = environment.get(_CERTIFICATE, "").strip()
-    if file and all(name in given for name in IDS):
+    if file and all(name in given for name in IDS) and _is_chosen(environment, "prod", "environment"):
         password = environment.get("AZURE_CLIENT_CERTIFICATE_PASSWORD", "")
         with_chain = bool(environment.get("AZURE_CLIENT_SEND_CERTIFICATE_CHAIN"))
         return ClientCertificate(
             *_application(given, _CERTIFICATE, environment, doing), file, password, with_chain
         )
-    if file := environment.get(_TOKEN_FILE, "").strip():
+    # To the library, a federated token is also a managed identity.
+    file = environment.get(_TOKEN_FILE, "").strip()
+    if file and _is_chosen(environment, "prod", "workloadidentity", "managedidentity"):
         return FederatedToken(*_application(given, _TOKEN_FILE, environment, doing), file)
     client = given.get("clientId", "")
     url = environment.get("IDENTITY_ENDPOINT", "").strip()
@@ -263,7 +265,14 @@ def ambient_identity(
     host = environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST", "").strip() or MACHINE
     split_endpoint(host, "AZURE_POD_IDENTITY_AUTHORITY_HOST")
     machine = ManagedIdentity(f"{host.rstrip('/')}/metadata/identity/oauth2/token", client, "")
-    return AzLogin(machine) if is_allowed(environment) and _has_login(environment) else machine
+    may_log_in = is_allowed(environment) and _is_chosen(environment, "dev", "azurecli")
+    return AzLogin(machine) if may_log_in and _has_login(environment) else machine
+
+
+def _is_chosen(environment: Mapping[str, str], *names: str) -> bool:
+    """Whether AZURE_TOKEN_CREDENTIALS allows a credential of one of these groups or classes."""
+    chosen = environment.get("AZURE_TOKEN_CREDENTIALS", "").strip().lower().removesuffix("credential")
+    return not chosen or chosen in names
 
 
 def _has_login(environment: Mapping[str, str]) -> bool:
