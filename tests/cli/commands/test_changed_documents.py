@@ -10,7 +10,9 @@ from msgspec.structs import replace
 from tests.core.reconcile.backup.world import HOUR, World
 from tests.flows.backup.test_signatures import make_key
 
+from bao_backup.adapters.storage.file.store import FolderStore
 from bao_backup.core.documents.signing import SIGNING_KEY
+from bao_backup.core.errors.storage import StorageDeniedError, StorageKeyError
 
 pytestmark = pytest.mark.usefixtures("server")
 
@@ -97,6 +99,23 @@ def test_a_key_that_is_dropped_after_a_rotation(world, back_up):
         assert back_up() == []
     world.configure(world.document(**signing(world, "new")))
     assert "signed 1 earlier backup:" in "".join(back_up())
+
+
+@pytest.mark.parametrize("error", [StorageDeniedError, StorageKeyError])
+def test_backups_that_the_new_identity_cannot_read(command, world, back_up, monkeypatch, error):
+    """As after a change of the role, or of the KMS key."""
+    assert (back_up(), back_up()) == ([], [])
+    former, get = {file.name for file in world.target.rglob("*")}, FolderStore.get
+
+    def refusing(store, key, **options):
+        if key.rpartition("/")[2] in former:
+            raise error(f"read {key}", "access denied")
+        return get(store, key, **options)
+
+    monkeypatch.setattr(FolderStore, "get", refusing)
+    for told in (unmanaged(command), "".join(back_up())):
+        assert re.search("may not read 2 earlier backups.*former key", told)
+    assert back_up() == ["warning: not compared with the backup before: access denied"]
 
 
 def test_the_backups_of_another_server_are_not_left_behind(command, world, server, back_up):

@@ -25,7 +25,7 @@ from bao_backup.core.errors.storage import StorageDeniedError, StorageFullError,
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.backup.prune import carry_out
 from bao_backup.flows.catalog.attestations import attest
-from bao_backup.flows.catalog.history import keep_evidence, read_entry, write_entries
+from bao_backup.flows.catalog.history import read_entry, write_entries
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.catalog.report import ReportFlow
 from bao_backup.flows.catalog.verify import VerifyFlow
@@ -173,7 +173,7 @@ def test_a_discarded_backup_is_shown_with_who_and_why(site):
     said = DiscardedBackup(time=site.clock.now(), by="al", reason="rot", damage="D", message="m", tool="t")
     site.say(6, AttestationKind.DISCARDED, said, None)
     backup = site.stored(6)
-    keep_evidence(site.store, backup, site.clock.now())
+    write_entries(site.store, [read_entry(site.store, backup)[0]], site.clock.now(), 400)
     site.lose(backup.key)
     site.store.delete_many(backup.attestations)
     report = site.report()

@@ -78,14 +78,6 @@ def write_entries(store: Store, entries: Iterable[Entry], now: datetime, days: i
             store.create(key, body)
 
 
-def keep_evidence(store: Store, backup: StoredBackup, now: datetime, days: int = EVIDENCE_DAYS) -> None:
-    """Copy the evidence of a backup that is about to be deleted. Raises StorageError."""
-    entry, errors = read_entry(store, backup)
-    if errors:
-        raise errors[0]
-    write_entries(store, [entry], now, days)
-
-
 def keep_statement(store: Store, backup: Stored, key: str, now: datetime) -> None:
     """Copy a statement that is about to be deleted, while its backup stays. Raises StorageError."""
     objects = _texts(backup.key, {key: read_small(store, key, MAXIMUM_ATTESTATION_SIZE)})
