@@ -18,10 +18,14 @@ from bao_backup.wiring import trusted_keys_of
 
 
 def with_source(
-    settings: RestoreSettings, open_store: Callable[[BackupLocation], Store], context: RunContext
+    settings: RestoreSettings,
+    open_store: Callable[[BackupLocation], Store],
+    context: RunContext,
+    former: str = "",
 ) -> RestoreSettings:
     """The settings with the target that has the backup as their source.
 
+    `former` is the key of a safety backup that exists already: its target becomes that of safety backups.
     Raises the error of a target that may have a newer backup and is silent, if nobody is there to judge that.
     """
     first, choice = settings.source, settings.choice
@@ -56,4 +60,6 @@ def with_source(
     safety = settings.safety
     if safety == first and PRIMARY in targets.silent:
         safety = next((places[each.name] for each in targets.answered if each.decides), safety)
+    if former and (holder := targets.named(former.removeprefix(f"{first.prefix}/"))):
+        safety = places[holder.target.name]
     return replace(settings, source=places[found.target.name], choice=choice, safety=safety)

@@ -6,6 +6,8 @@ import pytest
 import yaml
 from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
 from tests.cli.world import World
+from tests.core.barrier.altered import altered, write_keys
+from tests.core.barrier.test_genuine import KEY
 
 
 @pytest.fixture
@@ -177,3 +179,49 @@ def test_the_page_of_the_report_has_every_target(command, world, targets):
     _, primary, of_near, of_far = answer.out.split("<h2>Measured in the target ")
     assert (first in primary, own in primary, own in of_near) == (True, False, True)
     assert (answer.code, "Not known" in of_far, str(far.target) in of_far) == (5, True, True)
+
+
+def test_find_out_reads_each_backup_where_it_is(command, world, server, targets):
+    """The backup is in one target, and the safety backup in another."""
+    site = RestoreWorld(world, server, command)
+    near, far = targets()
+    shutil.copytree(world.target, far.target, dirs_exist_ok=True)
+    shutil.rmtree(world.target)
+    assert command("restore", "--key", site.key, "--yes").code == 0
+    (safety,) = (name for name in near.files() if name.endswith(".snap"))
+    world.target.mkdir()
+    answer = command("restore", "--find-out", "--key", site.key, "--former", safety, "-o", "json")
+    assert (answer.code, answer.json["comparison"]["withBefore"]) == (0, True)
+
+
+def test_a_history_reaches_into_every_target(command, world, targets):
+    """Each backup is read once, and a copy stands in for a damaged one."""
+    near, far = targets()
+    body = altered({})
+    keys = [far.add(0, body=body), world.add(1, body=body), near.add(2, body=body)]
+    far.add(1, body=body)
+    damage(command, world, keys[1])
+    unseal = write_keys(world.folder / "keys", KEY)
+    found = command("secrets", "history", "secret/app/7", "--unseal-keys", unseal, "-o", "json").json
+    assert (found["backups"], found["notOpened"]) == (keys, [])
+
+
+def test_a_backup_that_only_the_fallback_has_is_pinned_there(command, world, targets):
+    """`latest` is the same backup as for a restore."""
+    near, _ = targets()
+    world.add(0)
+    own = near.add(1)
+    assert command("pin", "latest", "-o", "json").json["key"] == own
+    assert "pinned" in command("list", "--target-name", "near").out
+    assert command("unpin", own).code == 0
+
+
+def test_verify_all_reads_every_target(command, world, targets):
+    """Damage in the last one decides the exit code."""
+    near, far = targets()
+    key, _, _ = (each.add(0) for each in (world, near, far))
+    assert command("verify", "--all").code == 0
+    (far.target / key).write_bytes((far.target / key).read_bytes()[:-1] + b"x")
+    answer = command("verify", "--all", "-o", "json")
+    verdicts = {each["target"]: each["verdict"] for each in answer.json}
+    assert (answer.code, verdicts) == (6, {"primary": "Proven", "near": "Proven", "far": "Failed"})

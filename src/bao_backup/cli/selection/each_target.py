@@ -29,8 +29,7 @@ Applies = Callable[[Mapping[str, Any], BackupSpec], bool]
 def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[Command], Command]:
     """Decorate a command that takes `source` and `output`, directly above its function.
 
-    Its JSON stays that of the primary target, with that of the others in `secondaryTargets`. The exit code
-    and the result are those of the first target that failed.
+    Its JSON keeps its form. The exit code and the result are those of the first target that failed.
     """
 
     def decorate(command: Command) -> Command:
@@ -84,5 +83,13 @@ def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any
     if first_result is not None:
         announce(first_result)
     if options["output"] == "json":
-        print_json({**answers.pop(PRIMARY), "secondaryTargets": answers})
+        print_json(_joined(answers))
     return first_code
+
+
+def _joined(answers: dict[str, Any]) -> Any:
+    """An object with those of the secondary targets in it; or one list, whose entries name their target."""
+    if not any(isinstance(each, list) for each in answers.values()):
+        return {**answers.pop(PRIMARY), "secondaryTargets": answers}
+    lists = {name: each if isinstance(each, list) else [each] for name, each in answers.items()}
+    return [{**entry, "target": name} for name, entries in lists.items() for entry in entries]

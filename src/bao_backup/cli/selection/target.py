@@ -57,6 +57,7 @@ __all__ = [
     "open_target",
     "select_backups",
     "select_every_cluster",
+    "select_everywhere",
     "signing_file_of",
 ]
 
@@ -152,6 +153,24 @@ def list_targets(
     context = RunContext(clock, Cancellation(clock), LogReporter())
     openers = {name: opener(name) for name in names}
     return Targets(openers, (PRIMARY, *spec.fallback_names), prefix, trusted, context, tiers=tiers)
+
+
+def select_everywhere(source: ClusterSelection) -> list[SelectedBackups]:
+    """One cluster's backups in all of its targets that answer. Each is listed in only one of them."""
+    first = select_backups(source)
+    if first.spec is None or not first.spec.secondary_targets:
+        return [first]
+    targets = list_targets(source, first.spec, first.prefix, first.trusted)
+    if not targets.answered:
+        raise targets.silent[PRIMARY]
+    found = list(targets.each_once())
+    return [
+        replace(
+            select_backups(replace(source, target_name=target.name)),
+            listed=tuple(each.backup for each in found if each.target is target),
+        )
+        for target in targets.answered
+    ]
 
 
 def _selected_at(source: ClusterSelection, found: Found, key: str, *, tiers: bool) -> SelectedBackups:

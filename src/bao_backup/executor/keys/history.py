@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
+from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.text import count_in_words
@@ -14,7 +15,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.reporter import ScopedReporter
 
 
-def find_history(
+def find_history(  # noqa: PLR0913 - most are named
     selected: SelectedBackups,
     selection: Selection,
     path: str,
@@ -24,17 +25,21 @@ def find_history(
     context: RunContext,
     prompts: ScopedReporter,
     warn: Callable[[str], None],
+    others: Sequence[SelectedBackups] = (),
 ) -> History:
     """The history of a path, which begins with its namespace. `prompts` makes room for questions.
 
+    `others` are the cluster's further targets. No two targets list the same backup.
     Raises ObjectNotFoundError if no backup is selected, and as `HistoryFlow.find`.
     """
-    every = selected.backups()
+    further = [(backup, each) for each in others for backup in each.backups()]
+    every = sorted((*selected.backups(), *(backup for backup, _ in further)), key=age_order, reverse=True)
+    elsewhere = {backup.key: (each.store, each.recorder) for backup, each in further}
     backups = selection.of(every)
     if not backups:
         doing = f"find backups in {selected.store.location}/{selected.prefix}"
         why = f"none of its {count_in_words(len(every), 'backup')} is selected" if every else "there are none"
         raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")
     unseal = keys.opener(context.cancellation, prompts, ask_again=False)
-    flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn)
+    flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn, elsewhere)
     return flow.find(backups, path, values=values)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from bao_backup.core.barrier.keyring import Keyrings
@@ -72,7 +72,7 @@ class _Backup:
 
 @dataclass(frozen=True)
 class HistoryFlow:
-    """Finds histories in one store."""
+    """Finds histories in a cluster's stores."""
 
     store: Readable
     recorder: Recorder
@@ -82,6 +82,8 @@ class HistoryFlow:
     context: RunContext
     #: Is told of each backup that is not opened, also if the search ends with an error.
     warn: Callable[[str], None]
+    #: By their keys, where the backups are that `store` lacks.
+    elsewhere: Mapping[str, tuple[Readable, Recorder]] = field(default_factory=dict)
 
     def find(self, backups: Sequence[StoredBackup], path: str, *, values: bool = False) -> History:
         """The history of a path, which begins with its namespace. `backups`: at least one, newest first.
@@ -127,17 +129,18 @@ class HistoryFlow:
     def _open(self, backup: _Backup) -> tuple[KeyCheck, ...]:
         """Date and open one backup. Returns the result for each key."""
         key = backup.stored.key
+        store, recorder = self.elsewhere.get(key, (self.store, self.recorder))
         # The receipt first: it dates the backup even if that is lost.
         listed = Stored(key=key, size=backup.stored.size, modified=backup.stored.modified)
-        source = open_source(self.store, listed, self.context, self.recorder)
+        source = open_source(store, listed, self.context, recorder)
         backup.times = BackupTimes.of(backup.stored, source.receipt)
         backup.index = source.receipt.snapshot.index if source.receipt else 0
-        source = replace(source, stored=self.store.head(key))
+        source = replace(source, stored=store.head(key))
         if backup.stored.damaged:
             hint = "bao-backup verify reads it again; secrets get may still read a single secret"
             raise VerificationError(f"read {source.name}", "it is recorded as damaged", hint=hint)
         if self.trusted:
-            signer_of(self.store, source.receipt or read_receipt(self.store, key), self.trusted)
+            signer_of(store, source.receipt or read_receipt(store, key), self.trusted)
         unsealed = self.unseal(source)
         backup.opened = _Opened(source, unsealed.keyrings)
         return unsealed.key_checks

@@ -120,6 +120,18 @@ class Targets:
                 return self._standing_in(copy, first) if copy and len(matches) == 1 else first
         return None
 
+    def each_once(self) -> Iterator[Found]:
+        """Each backup, in the first target that has it with a receipt, or a stand-in for a damaged one."""
+        chosen: dict[str, Found] = {}
+        for target in self.answered:
+            for backup in target.backups:
+                first = chosen.setdefault(plain_key(backup.key), Found(target, backup)).backup
+                if backup.good and not first.good and not first.damaged:
+                    chosen[plain_key(backup.key)] = Found(target, backup)
+        for hit in chosen.values():
+            copy = next(self._stand_ins(hit), None) if hit.backup.damaged else None
+            yield self._standing_in(copy, hit) if copy else hit
+
     def _newest_of(
         self, target: ListedTarget, backups: Sequence[StoredBackup], before: datetime | None
     ) -> Found | None:

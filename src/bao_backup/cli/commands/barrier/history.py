@@ -12,7 +12,7 @@ from bao_backup.cli.commands.barrier.text import value_text
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.secret import namespace_option
 from bao_backup.cli.selection.snapshot import Opening, opening_options
-from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.target import select_everywhere
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line, printable
@@ -57,7 +57,7 @@ def history_command(
     opened backups. Backups that cannot be opened are named. Policies are below sys/policies/acl/.
     """
     path = namespace + path.lstrip("/")
-    selected = select_backups(opening.backups)
+    selected, *others = select_everywhere(opening.backups)
     with stopped_by_signals() as stop, reporter_for(quiet=opening.quiet) as reporter:
 
         def warn(warning: str) -> None:
@@ -74,6 +74,7 @@ def history_command(
             context=context,
             prompts=reporter,
             warn=warn,
+            others=others,
         )
     if output == "json":
         before = {"path": path, "backups": history.backups, "notOpened": history.not_opened}

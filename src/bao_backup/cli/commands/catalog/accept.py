@@ -30,7 +30,7 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
     Until then, retention drops no backup that is older. Look at what is missing first: bao-backup show and
     diff. The next copy repeats this in the secondary target.
     """
-    selected = select_backups(source)
+    selected = select_backups(source, key="" if source.target else key, stand_in=False)
     backups = selected.backups()
     backup = selected.find(key)
     marked = [each.key for each in backups if each.shrunk and each.key != backup.key]

@@ -53,7 +53,7 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     """
     now = datetime.now(UTC)
     end = FOREVER if until is None else parse_future(until, now)
-    selected = select_backups(source)
+    selected = select_backups(source, key="" if source.target else key, stand_in=False)
     backup = selected.find(key)
     pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
     pin_backup(selected.store, backup, end, msgspec.json.encode(pin) + b"\n")
@@ -69,7 +69,7 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
 @output_option
 def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
     """Let retention delete the backup KEY again. The next copy repeats this in the secondary target."""
-    selected = select_backups(source)
+    selected = select_backups(source, key="" if source.target else key, stand_in=False)
     backup = selected.find(key)
     if backup.pinned_until is None:
         raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned")

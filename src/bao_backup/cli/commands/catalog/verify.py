@@ -10,6 +10,7 @@ import click
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
@@ -54,6 +55,7 @@ _NOT_CHECKED = "Not checked"
 @click.option("--timeout", metavar="DURATION", help="End after this time. Default: no limit.")
 @quiet_option
 @announced("verify")
+@each_target(lambda options, _: options["key"] is None and options["everything"] != options["unproven"])
 def verify_command(
     *,
     source: ClusterSelection,

@@ -22,6 +22,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.standby_check import Freshness
 from bao_backup.core.restore.standbys import headline, restart_steps
 from bao_backup.executor.restore import RestorePorts, stores_of
+from bao_backup.executor.sources import with_source
 from bao_backup.flows.restore.find_out import find_out as compare
 from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
@@ -51,6 +52,8 @@ def find_out(
     ports, retry = RestorePorts(), retry_policy(RestoreRetryPolicy, given["wait"])
     with reporter_for() as reporter, stopped_by_signals() as stop:
         stop.limit(deadline_of(choice).total_seconds(), "--deadline")
+        context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
+        settings = with_source(settings, lambda place: ports.store(place, os.environ), context, former)
         there, safety = stores_of(settings, os.environ, ports)
         found = compare(
             settings,
@@ -58,7 +61,7 @@ def find_out(
             bao=ports.bao(settings.bao),
             source=there,
             safety=safety,
-            context=RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files)),
+            context=context,
             trusted=trusted_keys_of(settings.trusted_keys),
             retry=retry,
         )
