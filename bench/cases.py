@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from bench.backup.encrypted import encrypted
 from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue, requests
 from bench.many_secrets import many_secrets
@@ -24,6 +25,7 @@ from bench.verifying import verify
 HEADLINE = ("backup", "memory", "identities", "start")
 CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "backup": backup,
+    "encrypted": encrypted,
     "targets": targets,
     "memory": memory,
     "identities": identities,

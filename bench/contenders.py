@@ -48,10 +48,21 @@ class Contender:
     variables: Mapping[str, str]
 
 
-def ours(source: Source, place: Place, key: str, retention: RetentionPolicy | None = None) -> Contender:
+def ours(
+    source: Source,
+    place: Place,
+    key: str,
+    retention: RetentionPolicy | None = None,
+    recipients: tuple[str, ...] = (),
+) -> Contender:
     """`bao-backup backup` as it is: login, proof in flight, upload, check, receipt, revocation."""
     settings = RunSettings(
-        namespace="bench", name="vault", key=key, bao=source.bao(), target=place.target(), retention=retention
+        namespace="bench",
+        name="vault",
+        key=key,
+        bao=source.bao(),
+        target=place.target().encrypting_to(recipients),
+        retention=retention,
     )
     return Contender(((PROGRAM, "backup"),), {**to_environment(settings), **place.credentials})
 

@@ -52,7 +52,7 @@ class Round:
 
 def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, number: int) -> Round:
     """Raises ContenderError unless each got a whole snapshot, with at least `data` bytes of entries."""
-    header, folder, bucket = _header(stage, server), Folder(stage.folder / "backups"), stage.target
+    header, folder, bucket = token_header(stage, server), Folder(stage.folder / "backups"), stage.target
 
     def stored(contender: Contender, place: Bucket | Folder) -> Usage:
         usage = stage.run(contender)
@@ -87,13 +87,14 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, numb
 def receive(stage: Stage, server: RaftCluster, source: Source, data: int) -> Usage:
     """`curl -o /dev/null`. Raises ContenderError unless the snapshot had at least `data` bytes."""
     discard = ("-o", "/dev/null", "-w", "%{stderr}\n%{size_download}\n")
-    received = stage.run(Contender(((*curl(source, _header(stage, server)), *discard),), {}))
+    received = stage.run(Contender(((*curl(source, token_header(stage, server)), *discard),), {}))
     if int(stage.log.read_text(encoding="utf-8").split()[-1]) < data:
         raise ContenderError("curl did not receive the whole snapshot")
     return received
 
 
-def _header(stage: Stage, server: RaftCluster) -> Path:
+def token_header(stage: Stage, server: RaftCluster) -> Path:
+    """A file with the header that logs `curl` in."""
     header = stage.folder / "header"
     header.write_text(f"X-Vault-Token: {server.root_token}", encoding="ascii")
     return header

@@ -748,6 +748,19 @@ spec:
                       x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                           message: expected an absolute path, without ".."
+                identitySecretRef:
+                  description: Secret whose files are identities that decrypt the backup.
+                  type: object
+                  x-kubernetes-map-type: atomic
+                  properties:
+                    name:
+                      type: string
+                      description: 'Name of the Secret; empty: none.'
+                      maxLength: 253
+                      x-kubernetes-validations:
+                        - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
+                          message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
+                      default: ''
                 image:
                   type: string
                   maxLength: 1024

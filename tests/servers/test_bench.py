@@ -26,7 +26,7 @@ pytestmark = pytest.mark.servers
 TREE = Path(__file__).resolve().parents[2]
 #: The cases of each test. All in one test could exceed its time limit on a busy machine.
 GROUPS = {
-    "real": ("backup", "servers", "restore"),
+    "real": ("backup", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
     "files": ("page", "secrets", "recover"),
     "operator": ("operator",),
@@ -73,6 +73,7 @@ def test_backups_and_restores_of_real_servers(tmp_path: Path) -> None:
     """The cases themselves check that each contender stored a whole snapshot, and that the data is back."""
     found = measured(tmp_path, "real")
     assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 90]
+    assert targets(found["encrypted"]) == [1.0, None, 100]
     with_sha = ["Vault, 2 MiB, 1 KiB"] if has_sha_extensions() else []
     shown = [what for what, row in found["servers"]["rows"].items() if row["for_users"]]
     assert shown == ["OpenBao, 12 MiB, 64 KiB, no SHA", *with_sha, "Vault, 2 MiB, 1 KiB, no SHA"]

@@ -52,7 +52,9 @@ def drill(
     def source(context: RunContext) -> SnapshotSource:
         store, backups = selected.store, selected.backups()
         found = find_readable(store, selected.prefix, backups, key, selected.trusted, context.reporter)
-        return open_source(store, store.head(found.key), context, selected.recorder)
+        return open_source(
+            store, store.head(found.key), context._replace(identities=selected.identities), selected.recorder
+        )
 
     parsed = tuple(parse_canary(text) for text in canaries)
     order = DrillOrder(source, selected, server_binary, None if keys is None else source_of(keys), parsed)

@@ -39,7 +39,7 @@ def find_changes(
             path.lstrip("/"),
             source_of(keys),
             values=values,
-            context=context,
+            context=context._replace(identities=selected.identities),
             prompts=LogReporter(quiet=True),
             warn=lambda warning: context.reporter.report(f"warning: {warning}"),
         )

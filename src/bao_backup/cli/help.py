@@ -21,7 +21,16 @@ SECTIONS = {
     ),
     "Server": ("address", "to", "token-file", "ca-file", "server-name", "allow-insecure", "follow-leader"),
     "Keys": (
-        *("identity", "encrypt-to", "unseal-keys", "namespace-keys", "static-key", "kms", "kms-endpoint"),
+        *(
+            "identity",
+            "identity-secret",
+            "encrypt-to",
+            "unseal-keys",
+            "namespace-keys",
+            "static-key",
+            "kms",
+            "kms-endpoint",
+        ),
         *("transit", "transit-token", "transit-ca"),
     ),
     "Kubernetes": ("kubernetes", "kubeconfig", "context"),

@@ -17,7 +17,7 @@ from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import of_one_slot
+from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, encryption_stopped, of_one_slot
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import failed, succeeded
@@ -181,6 +181,8 @@ def _finish(
         warnings += (sharing,)
     else:
         warnings += _describe_unmanaged(receipt, store, backups, context.reporter, trusted)
+    stopped = encryption_stopped(backups) is not None
+    warnings += (ENCRYPTION_STOPPED,) * stopped
     fault = watch.fault or fault
     # Before retention, which may delete the backups that were checked.
     verified, drilled = _find_last_checks(receipt, store, backups, trusted, clock.now())
@@ -211,6 +213,7 @@ def _finish(
     return replace(
         result,
         shrunk=marked.rpartition("/")[2],
+        encryption_stopped=stopped,
         last_verified=verified,
         last_drilled=drilled,
         location=store.location,

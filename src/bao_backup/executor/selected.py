@@ -74,6 +74,8 @@ class SelectedBackups:
     listed: tuple[StoredBackup, ...] | None = None
     #: The document's `spec.backup`. None without a document.
     spec: BackupSpec | None = None
+    #: For the API: the private keys that decrypt them.
+    identities: tuple[object, ...] = ()
 
     @property
     def store(self) -> Store:

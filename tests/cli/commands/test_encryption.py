@@ -7,7 +7,9 @@ import shlex
 import pytest
 from tests.core.snapshot.archives import GENUINE
 from tests.harness.age import age, person
+from tests.harness.receivers import Hook
 
+from bao_backup import api
 from bao_backup.core.snapshot.writer import build_archive
 
 pytestmark = pytest.mark.usefixtures("server")
@@ -215,7 +217,7 @@ def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, ann
     assert len([each for each in world.files() if each.endswith(".snap.age")]) == 2
     assert [each for each in world.files() if each.endswith(".snap")] == []
     back = shlex.split(answer.out.splitlines()[-1].removeprefix("the way back: "))
-    assert command(*back[1:], "--yes", *anna.option, config=None).code == 0
+    assert command(*back[1:], "--yes", config=None).code == 0
 
 
 def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
@@ -362,3 +364,68 @@ def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna)
     assert (answer.code, answer.json["reason"]) == (6, "DecryptedDiffers")
     assert (command("verify", key, *there).code, damaged(command, *there)) == (6, [key])
     assert (command("copy").code, command("verify", key, *there, *anna.option).code) == (0, 0)
+
+
+def lines_of(answer):
+    """The lines of a check, by name."""
+    return {each["name"]: each for each in answer.json["lines"]}
+
+
+def test_check_proves_that_an_identity_fits(command, world, anna, ben):
+    """For new backups, and for the newest one. After plain backups, it says what to upgrade."""
+    take(command)
+    encrypt_to(world, anna)
+    before = lines_of(command("check", "-o", "json", *anna.option))
+    assert before["identity"]["state"] == "Passed"
+    assert all(
+        each in before["recipients"]["remedy"] for each in ("second recipient", "latest", "policy store")
+    )
+    wrong = command("check", "-o", "json", *ben.option)
+    assert (wrong.code, lines_of(wrong)["identity"]["reason"]) == (1, "IdentityMissing")
+    key = take(command)
+    encrypt_to(world, anna, ben)
+    assert key in lines_of(command("check", "-o", "json", *anna.option))["identity"]["words"]
+    assert lines_of(command("check", "-o", "json", *ben.option))["identity"]["state"] == "Failed"
+
+
+def test_a_plain_backup_after_encrypted_ones_is_told(command, world, anna):
+    """By check before it, and by the run and the watchdog after it."""
+    encrypt_to(world, anna)
+    take(command)
+    world.configure()
+    assert lines_of(command("check", "-o", "json"))["recipients"]["state"] == "Warning"
+    with Hook() as hook:
+        assert "in plaintext" in command("backup", "--notify", hook.address).err
+        health = command("health", "--max-age", "1h")
+        assert (health.code, "EncryptionStopped" in health.out) == (1, True)
+        encrypt_to(world, anna)
+        command("backup", "--notify", hook.address)
+        assert hook.told() == [(each, "EncryptionStopped", "default/prod") for each in ("firing", "resolved")]
+    assert command("health", "--max-age", "1h").code == 0
+
+
+def test_the_report_says_when_a_backup_was_last_decrypted(command, world, anna):
+    """Also after retention has deleted that backup."""
+    encrypt_to(world, anna, retention={"maxCount": 1})
+    key = take(command)
+
+    def said():
+        return next(line for line in command("report").out.splitlines() if line.startswith("decrypted"))
+
+    assert "no backup" in said()
+    assert command("verify", key, *anna.option).code == 0
+    assert command("verify", take(command)).code == 0
+    assert not (world.target / key).exists()
+    assert key.rpartition("/")[2] in said()
+
+
+def test_a_program_encrypts_and_decrypts(world, server, anna):
+    """By the API."""
+    url, token = world.target.as_uri(), world.folder / "secrets/token/token"
+    made = api.open_catalogue(url, "prod", encrypt_to=[anna.recipient]).back_up(
+        api.Server(addresses=(server.address,), token_file=token)
+    )
+    with pytest.raises(api.BaoBackupError, match=anna.recipient):
+        api.open_catalogue(url, "prod").download("latest", world.folder / "got")
+    got = api.open_catalogue(url, "prod", identities=[anna.identity]).download("latest", world.folder / "got")
+    assert got.sha256 == made.sha256

@@ -116,6 +116,13 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
         },
         f"{B}.restoreTest.unseal.secretRef.name",
     ),
+    (
+        {
+            f"{B}.restoreTest": {"schedule": "@daily", "server": {}},
+            f"{B}.restoreTest.identitySecretRef": {"name": "prod-unseal-key"},
+        },
+        f"{B}.restoreTest.identitySecretRef.name",
+    ),
     ({f"{B}.signing": {"secretRef": {"name": "prod-root-token"}}}, f"{B}.signing.secretRef.name"),
     (
         {
@@ -181,6 +188,7 @@ REFUSED_RESTORES: list[tuple[dict[str, Any], str]] = [
     ({"spec.jobTemplate.serviceAccountName": "cluster-admin"}, "spec.jobTemplate.serviceAccountName"),
     ({"spec.jobTemplate.volumes": volume(nfs={})}, "spec.jobTemplate.volumes[0].nfs"),
     ({"spec.tokenSecretRef.name": "prod-root-token"}, "spec.tokenSecretRef.name"),
+    ({"spec.identitySecretRef": {"name": "prod-unseal-key"}}, "spec.identitySecretRef.name"),
     ({"spec.auth": {"method": "jwt", "role": "r", "audience": "api"}}, "spec.auth.audience"),
     ({S: {"bucket": "b", "endpoint": "https://169.254.169.254"}}, f"{S}.endpoint"),
     (

@@ -126,3 +126,16 @@ def test_trusted_keys_count_for_every_restore(restore: Json) -> None:
         read_for_restore(
             document(trusted | {"spec.backup.trustedKeys": [{"publicKey": "x"}]}), asked(restore)
         )
+
+
+def test_a_restore_sees_the_other_targets() -> None:
+    """It may name one, and `latest` needs the fallbacks."""
+    offsite = {"name": "offsite", "fallback": True, "target": {"bucket": "elsewhere"}}
+    cluster = document({"spec.backup.secondaryTargets": [offsite]})
+    named, latest = asked(LOGIN | {"spec.source": {"latest": True, "targetName": "offsite"}}), asked(OWN)
+    one, every = (
+        restore_settings_from_documents(each, read_for_restore(cluster, each), audience="a")
+        for each in (named, latest)
+    )
+    assert one.source.target.bucket == "elsewhere"
+    assert [each.name for each in every.other_sources] == ["offsite"]

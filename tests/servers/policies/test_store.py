@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from tests.harness import build
+from tests.harness.age import age, person
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.proxies.strict_s3 import StrictS3
 from tests.harness.storage.identities import OpenIdIssuer
@@ -287,6 +288,35 @@ def test_nothing_of_who_verifies_is_too_much(least: Least, action: str) -> None:
     assert (adopted(least).code == 0) == (action == "s3:DeleteObject")
     if action == "s3:DeleteObject":
         assert not counts_again(least)
+
+
+def test_the_policies_are_enough_for_encrypted_backups(least: Least, tmp_path) -> None:
+    """No right depends on the key's suffix. The document's drill gets its identity from a Secret."""
+    owner = person(tmp_path / "identity")
+    encryption = {"recipients": [owner.recipient]}
+    least.describe(retention={"maxCount": 2}, encryption=encryption)
+    old, new = (least.as_owner(least.printed()).result["key"] for _ in range(2))
+    assert age("-d", "-i", owner.identity, data=least.place.read(new)).startswith(b"\x1f\x8b")
+    least.describe(retention={"maxAge": "1s"}, encryption=encryption)
+    least.allow(least.printed("prune"))
+    pruned = least.site.run("prune", CLUSTER, "--output", "json")
+    assert pruned.json["outcome"]["dropped"] == [old], pruned.out
+    least.allow(least.printed("verify"))
+    least.place.minio.root.ask("DELETE", f"/{least.place.bucket}/{new}.json")
+    assert least.site.run("verify", CLUSTER, "--all", *owner.option).code == 0
+    (least.site.secrets / "decrypts").mkdir()
+    owner.identity.rename(least.site.secrets / "decrypts" / "identity.txt")
+    target = least.place.target(least.site, keys=least.user.keys, pathPrefix="backups", encryption=encryption)
+    drills = {"schedule": "@daily", "server": {"binary": str(least.openbao.binary)}}
+    for more, code in (({}, 1), ({"identitySecretRef": {"name": "decrypts"}}, 0)):
+        least.site.describe(CLUSTER, least.openbao, target, restoreTest=drills | more)
+        drilled = least.site.run("drill", CLUSTER)
+        assert (drilled.code, "IdentityMissing" in drilled.err) == (code, bool(code)), drilled.err
+    (reported,) = least.site.run("report", CLUSTER, "--output", "json").json["backups"]
+    assert [(each["kind"], each["passed"]) for each in reported["findings"] if each["decrypted"]] == [
+        ("verified", True),
+        ("drilled", True),
+    ]
 
 
 # --- who prunes -----------------------------------------------------------------------------------

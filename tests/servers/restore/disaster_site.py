@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import yaml
+from tests.harness.age import person
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.page import Terminal
 from tests.harness.ports import free_ports
@@ -46,6 +47,7 @@ class OldCluster:
     """The original: a server with several unseal keys, an audit device, a document, and a good backup.
 
     `seal`: the stanza of an automatic seal; the one key is a recovery key then. `fill` writes more data.
+    `off_site`: the bucket is a secondary target that encrypts, and the primary one is destroyed, too.
     """
 
     def __init__(
@@ -57,7 +59,9 @@ class OldCluster:
         *,
         seal: str = "",
         fill: Callable[[RaftCluster], None] = lambda _: None,
+        off_site: bool = False,
     ) -> None:
+        self.owner = person(folder / "identity.txt") if off_site else None
         self.site, self.place = site, place
         self.document = site.documents / f"{NAME}.yaml"
         self.audit_folder = folder / "audit"
@@ -69,27 +73,35 @@ class OldCluster:
             fill(cluster)
             self.keys = [cluster.unseal_key] if seal else _rekey(cluster)[:THRESHOLD]
             self.token = cluster.root_token
-            site.describe(NAME, cluster, place.target(site))
+            target, more = place.target(site), {}
+            if self.owner:
+                encrypting = {**target, "encryption": {"recipients": [self.owner.recipient]}}
+                more = {"secondaryTargets": [{"name": "offsite", "target": encrypting}]}
+                target = {"provider": "file", "path": str(folder / "old" / "backups")}
+                (folder / "old" / "backups").mkdir()
+            site.describe(NAME, cluster, target, **more)
             (site.documents / "secrets").symlink_to(site.secrets)
             ended = site.backup(NAME)
             assert ended.code == 0, ended.err
-            self.key: str = ended.result["key"]
+            self.key: str = ended.result["key"] + ".age" * off_site
         shutil.rmtree(folder / "old")
 
     def correct_document(self, address: str, ca_file: Path) -> None:
         """The changes that a person makes if the server has another address and another CA."""
         document = yaml.safe_load(self.document.read_text(encoding="utf-8"))
         document["spec"]["connection"] = {"addresses": [address], "caFile": str(ca_file)}
+        for left in document["spec"]["backup"].pop("secondaryTargets", ()):
+            document["spec"]["backup"]["target"] = left["target"]
         self.document.write_text(yaml.safe_dump(document), encoding="utf-8")
 
     def backups(self) -> list[str]:
         """The keys of all backups but those of before a restore."""
-        keys = [key for key in self.place.visible() if key.endswith(".snap")]
+        keys = [key for key in self.place.visible() if key.endswith(".snap.age" if self.owner else ".snap")]
         return [key for key in keys if "/pre-restore-" not in key]
 
     def add_unproven(self) -> str:
         """A backup as another tool leaves it, with the same bytes and no receipt; returns its key."""
-        key = f"{self.key.rpartition('/')[0]}/2026-01-01T00-00-00Z-0a1b2c3d.snap"
+        key = f"{self.key.rpartition('/')[0]}/2026-01-01T00-00-00Z-0a1b2c3d.snap{'.age' * bool(self.owner)}"
         self.place.minio.root.put(self.place.bucket, key, self.place.read(self.key))
         return key
 
@@ -121,6 +133,7 @@ class Machine:
             "TARGET": f"s3://{old.place.bucket}?endpoint={minio.url}&pathStyle=true",
             "AWS_ACCESS_KEY_ID": ROOT.access_key,
             "AWS_SECRET_ACCESS_KEY": ROOT.secret_key,
+            "BAO_BACKUP_IDENTITY": str(old.owner.identity) if old.owner else "",
             "CLUSTER": f"default/{NAME}",
             "KNOWN": KNOWN,
             "HOST": "127.0.0.1",

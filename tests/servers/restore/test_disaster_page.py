@@ -47,9 +47,9 @@ class World:
 
 @pytest.fixture
 def world(tmp_path: Path, server_name: str, site: Site, in_bucket: BucketPlace) -> Iterator[World]:
-    """The cluster is destroyed, the bucket remains."""
+    """The cluster is destroyed, the bucket remains. With OpenBao, that is an encrypted off-site target."""
     server_binary = program(server_name).binary
-    old = OldCluster(tmp_path, server_binary, site, in_bucket)
+    old = OldCluster(tmp_path, server_binary, site, in_bucket, off_site=server_name == OPENBAO)
     first = Machine(tmp_path / "vault-0", server_binary, old)
     second = Machine(tmp_path / "vault-1", server_binary, old, first=first)
     yield World(old, first, second, Person(site))
@@ -189,6 +189,11 @@ def restore_a_file(world: World) -> None:
     (machine.work / "token").write_text(world.old.token, encoding="utf-8")
     heading = "The server does not reach the bucket"
     person.paste(machine, heading, 1)
+    if world.old.owner:
+        decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
+        assert f"`{decrypt}`" in PAGE
+        (machine.work / "FILE").write_bytes(world.old.place.read(world.old.key))
+        assert machine.terminal.paste(f"rm vault.snap && {decrypt}").failed == ""
     for again in (
         lambda: person.paste(machine, heading, 2, (RESTORE_ASKED, machine.values["CLUSTER"])),
         lambda: [person.paste(machine, "Without bao-backup", number) for number in (1, 2)],

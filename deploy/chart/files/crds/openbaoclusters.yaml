@@ -2311,6 +2311,19 @@ spec:
                                 - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                                   message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                                 default: ''
+                      identitySecretRef:
+                        description: Secret whose files are identities that decrypt backups.
+                        type: object
+                        x-kubernetes-map-type: atomic
+                        properties:
+                          name:
+                            type: string
+                            description: 'Name of the Secret; empty: none.'
+                            maxLength: 253
+                            x-kubernetes-validations:
+                            - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
+                              message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
+                            default: ''
                       canaries:
                         type: array
                         maxItems: 64

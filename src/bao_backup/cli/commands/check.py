@@ -13,6 +13,7 @@ from click.core import ParameterSource
 from bao_backup.cli.commands.check_settings import plan_check
 from bao_backup.cli.selection.cluster import ClusterSelection, secrets_beside, selection_options
 from bao_backup.cli.selection.each_target import each_target
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.server import ServerOptions, server_options
@@ -33,11 +34,12 @@ from bao_backup.terminal.output import (
     result_option,
 )
 from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in
 
 #: The time limit of a check, in seconds.
 DEADLINE = 600.0
 _OF_KUBERNETES = {"kubernetes", "kubeconfig", "kube_context"}
-_OF_THIS_MACHINE = {"config", "target", "result", "wait"}
+_OF_THIS_MACHINE = {"identity_files", "encrypt_to", "config", "target", "result", "wait"}
 
 EPILOG = """\b
 Examples:
@@ -75,6 +77,8 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 @click.command("check", epilog=EPILOG)
 @selection_options
+@identity_option
+@encrypt_option("backups in --target")
 @server_options()
 @manager_options
 @output_option
@@ -102,7 +106,7 @@ def check_command(
     """Test whether backups of a cluster will work from here: server, login, store, permissions and clocks.
 
     The check starts a snapshot and discards it. It writes two small objects beside the backups, and deletes
-    them again.
+    them again. With --identity, it proves that the identity decrypts the target's backups.
     """
     if manager is not None and _means_kubernetes(source):
         if source.target_name:
@@ -118,7 +122,9 @@ def check_command(
     with reporter_for(quiet=quiet) as reporter:
         (report, error), _ = run_task(
             CHECK,
-            lambda: plan_check(source, server, wait),
+            lambda: plan_check(source, server, wait)._replace(
+                identities=identities_in(source.identity_files)
+            ),
             seconds=lambda: DEADLINE,
             result_file=result,
             reporter=reporter,

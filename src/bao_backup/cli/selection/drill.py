@@ -12,6 +12,7 @@ import click
 
 from bao_backup.cli.selection.keys import keys_options
 from bao_backup.cli.selection.snapshot import NamedSnapshot
+from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.upkeep import (
     KMS_ENDPOINT,
     KMS_KEY,
@@ -27,6 +28,7 @@ from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.tasks.drill import DrillOrder
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.user_input import read_text
+from bao_backup.wiring import identities_in
 
 server_binary_option = click.option(
     "--server-binary",
@@ -53,6 +55,8 @@ class DrillOptions:
         if settings is not None and settings.drills is not None:
             keys = keys or keys_of_secret(settings.unseal_folder)
             canaries = canaries or settings.drills.canaries
+            if settings.identity_folder and not found.identities and is_encrypted(found.stored.key):
+                found = replace(found, identities=identities_in([settings.identity_folder]))
         if self.key_details:
             keys = replace(keys, **self.key_details) if keys else KeySource(**self.key_details)
         return DrillOrder(found.source, found.selected, binary, keys, canaries, reporter)

@@ -71,6 +71,8 @@ class RestoreChoice:
     sha256: str = ""
     version: str = ""
     cluster_id: str = ""
+    #: On Kubernetes: the Secret with the identities.
+    identity_secret: str = ""
 
 
 def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
@@ -80,6 +82,8 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
     the store if the cluster must be found in a target.
     """
     check_choice(choice)
+    if choice.identity_secret:
+        raise ConfigurationError(DOING, "--identity-secret is for --kubernetes", hint="give --identity FILE")
     if source.trusted_keys and choice.file is not None:
         hint = "name its digest with --expect-sha256 instead"
         raise ConfigurationError(DOING, "--trusted-key is for a store: a file has no signature", hint=hint)

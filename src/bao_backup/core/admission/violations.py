@@ -65,6 +65,7 @@ def cluster_violations(document: OpenBaoCluster, allowlist: Allowlist) -> tuple[
             found.append(("backup.restoreTest.server.image", _expected("an image", "images")))
         named = {
             "restoreTest.unseal.secretRef": unseal.secret_ref if unseal else None,
+            "restoreTest.identitySecretRef": backup.drills.identity_secret_ref if backup.drills else None,
             "signing.secretRef": backup.signing.secret_ref if backup.signing else None,
             "prune.credentialsSecretRef": backup.prune.credentials_secret_ref if backup.prune else None,
         }
@@ -79,6 +80,8 @@ def cluster_violations(document: OpenBaoCluster, allowlist: Allowlist) -> tuple[
 def restore_violations(restore: OpenBaoRestore, allowlist: Allowlist) -> tuple[Problem, ...]:
     """Each field with which the restore's document asks for more than the installer allows."""
     found = [*_check_run(restore.spec, allowlist)]
+    if not allowlist.allows_secret(restore.spec.identity_secret):
+        found.append(("identitySecretRef.name", _SECRET))
     if restore.spec.source.target is not None:
         found += _below("source.target", _check_target(restore.spec.source.target, allowlist))
     return tuple(Problem(f"spec.{path}", expected) for path, expected in found)

@@ -184,7 +184,7 @@ def decode_attestation(
     signed = pre_authentication(envelope.payload)
     signatures = [each.sig for each in envelope.signatures]
     return Attestation(
-        key=key,
+        key=statement.subject[0].name,
         sha256=statement.subject[0].digest.get("sha256", ""),
         predicate=statement.predicate,
         signed_by=tuple(

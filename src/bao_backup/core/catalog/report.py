@@ -33,6 +33,8 @@ class Finding(Value, frozen=True, kw_only=True, omit_defaults=False):
     message: str = ""
     #: The statement of a drill, with its level and its time.
     drill: DrilledBackup | None = None
+    #: Whether the backup is encrypted, and an identity decrypted it for this check.
+    decrypted: bool = False
 
 
 class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):

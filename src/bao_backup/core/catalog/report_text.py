@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from datetime import UTC, timedelta
 
 from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.catalog.report import Finding, RecoveryPoint, Report, ReportedBackup
 from bao_backup.core.text import count_in_words, duration_in_words, size_in_words, time_in_words
 
@@ -29,6 +30,11 @@ def summary(report: Report) -> Iterator[tuple[str, str]]:
     yield "verified", count_in_words(counts.verified, "backup")
     yield "opened", count_in_words(counts.opened, "backup")
     yield "drilled", count_in_words(counts.drilled, "backup")
+    if decrypted := [(each.time, backup.key) for backup, each in report.checks if each.decrypted]:
+        last, key = max(decrypted)
+        yield "decrypted", f"last at {time_in_words(last)}: {key.rpartition('/')[2]}"
+    elif any(is_encrypted(each.key) for each in report.backups):
+        yield "decrypted", "no backup in this time: nothing shows that an identity still exists"
     yield "failed", count_in_words(counts.failed, "check")
     if point is None:
         yield "RPO", "not measured: there is no good backup"

@@ -5,10 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, time, timedelta
-from itertools import chain, groupby, islice
+from itertools import chain, groupby, islice, takewhile
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import KINDS_BY_NAME, SNAPSHOT_SUFFIX, checked_kind, plain_key
+from bao_backup.core.catalog.names import (
+    KINDS_BY_NAME,
+    SNAPSHOT_SUFFIX,
+    checked_kind,
+    is_encrypted,
+    plain_key,
+)
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
@@ -93,6 +99,18 @@ def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBack
     return tuple(b for b, name in names if name.startswith(text) or name.endswith(f"-{text}"))
 
 
+def encryption_stopped(backups: Iterable[StoredBackup]) -> StoredBackup | None:
+    """The first plain backup after the last encrypted one, while it is news. `backups` are newest first.
+
+    A CRD that drops the field, or a forgotten option, ends encryption without anybody deciding it.
+    """
+    good = [each for each in backups if each.good]
+    plain = list(takewhile(lambda each: not is_encrypted(each.key), good))
+    if not plain or len(plain) == len(good) or plain[0].taken - plain[-1].taken > _STOP_IS_NEWS:
+        return None
+    return plain[-1]
+
+
 def parse_class(text: str) -> str:
     """The class in the form of keys: "" for "ordinary".
 
@@ -104,6 +122,9 @@ def parse_class(text: str) -> str:
 
 #: How far the clock of a run may be ahead of the watchdog's.
 CLOCK_TOLERANCE = timedelta(minutes=2)
+#: The end of encryption is a finding for so long. Retention may keep encrypted backups for years.
+_STOP_IS_NEWS = timedelta(days=30)
+ENCRYPTION_STOPPED = "backups are stored in plaintext, though earlier ones in this target are encrypted"
 
 
 class Selection(Value, frozen=True, kw_only=True):

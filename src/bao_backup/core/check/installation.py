@@ -46,6 +46,8 @@ def judge_definition(found: Definition) -> CheckLine:
     more = f" and {rest} more" if (rest := len(found.dropped) - len(named)) else ""
     whose = f"{found.name} is the OpenBao operator's, or an older release's"
     remedy = "keep the operator's with crds.install=false; replace an older one of bao-backup"
+    if any(path.endswith("backup.target.encryption") for path in found.dropped):
+        more += "; a target's encryption is dropped, too, and its backups are stored in plaintext"
     return passed("crd", f"{whose}; it drops {', '.join(named)}{more}", remedy)
 
 

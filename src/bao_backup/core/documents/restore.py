@@ -28,7 +28,7 @@ from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, 
 from bao_backup.core.documents.schema.rules import ExactlyOne, Given, Rule, only_if
 from bao_backup.core.documents.secondary import check_target_name
 from bao_backup.core.documents.status import Condition
-from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target import SecretName, Target
 from bao_backup.core.storage import settings
 from bao_backup.core.values import Moment, Value
 
@@ -99,6 +99,9 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
     auth: Annotated[Auth | None, Meta(description="How to log in.")] = None
+    identity_secret_ref: Annotated[
+        SecretName | None, Meta(description="Secret whose files are identities that decrypt the backup.")
+    ] = None
     image: Annotated[
         str, Meta(max_length=1024, description="Image of the run; empty: the manager's own.")
     ] = ""
@@ -129,6 +132,11 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     target_lifecycle: _Ignored = None
     cleanup_after_seconds: _Ignored = None
     service_account_name: _Ignored = None
+
+    @property
+    def identity_secret(self) -> str:
+        """The name of the Secret with the identities. Empty if there is none."""
+        return self.identity_secret_ref.name if self.identity_secret_ref else ""
 
     @property
     def token_secret(self) -> str:

@@ -194,6 +194,9 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
     unseal: Annotated[
         DrillUnseal | None, Meta(description="The seal's keys. Without them, a drill proves less.")
     ] = None
+    identity_secret_ref: Annotated[
+        SecretName | None, Meta(description="Secret whose files are identities that decrypt backups.")
+    ] = None
     canaries: Annotated[
         tuple[Canary, ...], Meta(max_length=64, description="Secrets that the server must return.")
     ] = ()
@@ -203,6 +206,11 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
     valid_days: Annotated[
         int, Meta(ge=1, le=3650, description="How long a drill proves that backups restore.")
     ] = 30
+
+    @property
+    def identity_secret(self) -> str:
+        """The name of the Secret with the identities. Empty if there is none."""
+        return self.identity_secret_ref.name if self.identity_secret_ref else ""
 
     @property
     def valid_for(self) -> timedelta:

@@ -79,6 +79,8 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
             dropped.message,
             causes=(backup_named_in(dropped.message),),
         )
+    if (stopped := status.condition("EncryptionStopped")) is not None and stopped.status == "True":
+        yield found(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
     for condition in status.conditions:
         if condition.status != "False":
             continue

@@ -47,6 +47,7 @@ class Code(StrEnum):
     CREDENTIAL_EXPIRING = "CredentialExpiring"
     BACKUPS_MISSING = "BackupsMissing"
     INVENTORY_DROPPED = "InventoryDropped"
+    ENCRYPTION_STOPPED = "EncryptionStopped"
     SUSPENDED = "Suspended"
     KEYS_NOT_PROVEN = "KeysNotProven"
     CHECK_FAILED = "CheckFailed"
@@ -98,6 +99,9 @@ CODES = {
     Code.CREDENTIAL_EXPIRING: CodeFacts(_EITHER, "replace the credential, then run bao-backup trigger"),
     Code.BACKUPS_MISSING: CodeFacts(_WARNING, "check the bucket's lifecycle rules, and who may delete"),
     Code.INVENTORY_DROPPED: CodeFacts(_WARNING, "see the loss with bao-backup diff; restore, or accept it"),
+    Code.ENCRYPTION_STOPPED: CodeFacts(
+        _WARNING, "set encryption again; if you meant it, this ends in 30 days"
+    ),
     Code.SUSPENDED: CodeFacts(_WARNING, "remove spec.backup.suspend or spec.paused to resume"),
     Code.KEYS_NOT_PROVEN: CodeFacts(_WARNING, "run bao-backup prove on the newest backup"),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),

@@ -10,7 +10,12 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import plain_key
-from bao_backup.core.catalog.selection import CLOCK_TOLERANCE, describe_newer
+from bao_backup.core.catalog.selection import (
+    CLOCK_TOLERANCE,
+    ENCRYPTION_STOPPED,
+    describe_newer,
+    encryption_stopped,
+)
 from bao_backup.core.documents.secondary import PRIMARY, SecondaryTarget
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import BaoBackupError
@@ -19,6 +24,7 @@ from bao_backup.core.health.objectives import Subject, judge_objectives
 from bao_backup.core.health.remedies import remedy_of_damage
 from bao_backup.core.text import duration_in_words, time_in_words
 
+_OF_COPIES = {Code.SCRUB_FAILED, Code.ENCRYPTION_STOPPED}
 _LOOK = "look at the manager and its last runs; bao-backup list shows the backups and their states"
 
 
@@ -54,6 +60,8 @@ def target_findings(
         findings.append(found(Code.BACKUP_ARCHIVED, newest.taken, why))
     if shrunk := next((each for each in backups if each.shrunk), None):
         findings.append(found(Code.INVENTORY_DROPPED, shrunk.taken, f"{shrunk.key} has shrunk"))
+    if plain := encryption_stopped(backups):
+        findings.append(found(Code.ENCRYPTION_STOPPED, plain.taken, ENCRYPTION_STOPPED))
     return worst_first(findings)
 
 
@@ -88,7 +96,7 @@ def findings_across(
     for name, some in own.items():
         others = (each for each in some if each.code is not Code.BACKUP_OVERDUE)
         # Copies may be archived, and a mark that a backup has shrunk travels with it.
-        others = (each for each in others if name in {PRIMARY, best} or each.code is Code.SCRUB_FAILED)
+        others = (each for each in others if name in {PRIMARY, best} or each.code in _OF_COPIES)
         findings += (each if name == PRIMARY else replace(each, subject=name) for each in others)
     newest, first = backups.get(best), seen[PRIMARY]
     if isinstance(first, BaoBackupError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.health.finding import Code, Finding, failure, found
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
@@ -39,6 +40,8 @@ def run_findings(command: str, result: Result) -> Iterator[Finding]:
         yield found(Code.RETENTION_FAILED, at, result.retention.failed[0])
     if result.shrunk:
         yield found(Code.INVENTORY_DROPPED, at, f"{result.shrunk} has shrunk since the backup before it")
+    if result.encryption_stopped:
+        yield found(Code.ENCRYPTION_STOPPED, at, ENCRYPTION_STOPPED)
     for expiry in result.expiries:
         if is_due(expiry, None, at):
             message = expiry.describe(at)

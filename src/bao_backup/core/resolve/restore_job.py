@@ -75,6 +75,7 @@ def restore_settings_from_documents(
         accept_other_keys=restore.spec.accept_other_keys,
         safety=_place(safety, cluster, _safety_folder(safety, source)) if safety else None,
         signing_key=f"{IN_POD.signing}/{SIGNING_KEY}" if signs else "",
+        identities=(IN_POD.identity,) if restore.spec.identity_secret else (),
         trusted_keys=backup.trusted_keys if backup else (),
         deadline_seconds=own_deadline(restore.spec.active_deadline_seconds),
     )

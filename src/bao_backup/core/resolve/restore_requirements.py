@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.restore import OpenBaoRestore
+from bao_backup.core.documents.secondary import COPY
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.resolve.restore_job import restore_problems
 
@@ -50,6 +51,9 @@ def _reduced(document: Mapping[str, object], restore: OpenBaoRestore) -> Mapping
     if trusts or needs_backup_settings(restore):
         taken = {}
         if isinstance(backup, Mapping):
-            taken = {name: backup[name] for name in _TAKEN if name in backup}
+            # It may name another target, and a fallback may have the newest backup.
+            others = ("secondaryTargets",) if restore.spec.source.target is None else ()
+            copy = (COPY,) if restore.spec.source.target_name == COPY else ()
+            taken = {name: backup[name] for name in (*_TAKEN, *others, *copy) if name in backup}
         reduced["backup"] = {"schedule": _ANY_SCHEDULE, **taken}
     return {**document, "spec": reduced}

@@ -52,6 +52,7 @@ class SecretFiles(Value, frozen=True, kw_only=True):
     storage: str
     signing: str
     unseal: str
+    identity: str
     copies: str
 
 
@@ -64,6 +65,7 @@ IN_POD = SecretFiles(
     storage="/etc/bao/backup/credentials",
     signing="/etc/bao/backup/signing",
     unseal="/etc/bao/backup/unseal",
+    identity="/etc/bao/backup/identity",
     copies="/etc/bao/backup/copy-credentials",
 )
 
@@ -85,6 +87,7 @@ def files_on_this_machine(document: OpenBaoCluster, secrets: str) -> SecretFiles
         storage=f"{secrets}/{backup.target.credentials_secret if backup else ''}",
         signing=f"{secrets}/{signing.secret_ref.name if signing else ''}",
         unseal=f"{secrets}/{unseal.secret_ref.name if unseal else ''}",
+        identity=f"{secrets}/{backup.drills.identity_secret if backup and backup.drills else ''}",
         copies=f"{secrets}/{copies.credentials_secret if copies else ''}",
     )
 
@@ -129,7 +132,12 @@ def with_drills(
         return settings
     server = DrillServer(binary=binary or drills.server.binary)
     own = DrillSettings(**asdict(replace(drills, server=server)))
-    return replace(settings, drills=own, unseal_folder=files.unseal if drills.unseal else "")
+    return replace(
+        settings,
+        drills=own,
+        unseal_folder=files.unseal if drills.unseal else "",
+        identity_folder=files.identity if drills.identity_secret else "",
+    )
 
 
 def with_reading_goal(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:

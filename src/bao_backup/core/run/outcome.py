@@ -74,6 +74,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     keys: KeysProof | None = None
     #: The newest backup that holds far less than the one before it, until somebody accepts that.
     shrunk: str = ""
+    #: Whether the backup is plain, and recent ones in its target are encrypted.
+    encryption_stopped: bool = False
     warnings: tuple[str, ...] = ()
     #: When the credentials of a backup or a check end, the earliest first.
     expiries: tuple[Expiry, ...] = ()

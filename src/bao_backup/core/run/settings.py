@@ -72,6 +72,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     #: For drills: what the document says of them, and the folder of the Secret with the seal's keys.
     drills: DrillSettings | None = None
     unseal_folder: str = ""
+    #: For drills: the folder of the Secret with the identities that decrypt backups.
+    identity_folder: str = ""
     #: For scrubs: how recent the last reading must be.
     reading_goal: ReadingGoal | None = None
     #: For copies: the second place.

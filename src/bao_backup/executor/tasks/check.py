@@ -50,6 +50,8 @@ class PreparedCheck(NamedTuple):
     drills: bool = False
     #: The keys that the document trusts.
     trusted: Sequence[PublicKey] = ()
+    #: Private keys that must decrypt the target's backups.
+    identities: tuple[object, ...] = ()
 
     def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """The flow of the check. Nothing is sent yet.
@@ -63,7 +65,7 @@ class PreparedCheck(NamedTuple):
             replace(self.order, expiries=self.order.expiries + of_store),
             connect=None if bao is None else lambda: connect(bao),
             open_store=lambda: store_of_location(probed, environment),
-            context=context,
+            context=context._replace(identities=self.identities),
             trusted=self.trusted,
             open_copies=None if copies is None else lambda: store_of_location(copies, environment),
             try_isolation=_try_isolation if self.drills else None,
@@ -103,6 +105,7 @@ def prepare_check(
         leader_wait=leader_wait,
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
+        recipients=target.recipients,
     )
     return PreparedCheck(order, location, bao, run.copies if run else None, bool(run and run.drills), trusted)
 

@@ -11,11 +11,11 @@ from itertools import chain
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import age_order, catalogue
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.retention import plan_retention
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.catalog.selection import Selection, newest_good
+from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, encryption_stopped, newest_good
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -118,6 +118,9 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
         if not backups and (newest := newest_good(copies)):
             raise missing(selected.store, selected.prefix, newest[0].key)
         warnings = tuple(_describe_newer_copy(selected, second, backups, copies))
+    arriving = [each for each in missing_copies(backups, copies) if not second.target.recipients]
+    if arriving and encryption_stopped(sorted((*arriving, *copies), key=age_order, reverse=True)):
+        warnings += (f"in {second.location}, {ENCRYPTION_STOPPED}",)
     wanted = order.selection.of(backups)
     if order.rules and order.rules.policy:
         wanted = _kept_there(wanted, copies, order.rules.policy, context.clock.now())

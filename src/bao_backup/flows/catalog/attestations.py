@@ -19,7 +19,7 @@ from bao_backup.core.catalog.attestation import (
     predicate_of,
 )
 from bao_backup.core.catalog.evidence import ReadBackup
-from bao_backup.core.catalog.names import AttestationName, attestation_key
+from bao_backup.core.catalog.names import AttestationName, attestation_key, is_encrypted
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
@@ -38,6 +38,8 @@ class Statement(NamedTuple, Generic[P]):
     predicate: P
     #: The ids of the trusted keys that signed it. Empty without trusted keys.
     signed_by: tuple[str, ...]
+    #: Whether it is about an encrypted object, and not about the plain original of one.
+    of_encrypted: bool = False
 
 
 def attest(
@@ -110,4 +112,4 @@ def read_statement(
     if trusted and not attestation.signed_by:
         why = "no trusted key signed it, or not within the key's validity"
         raise UntrustedBackupError(doing, why)
-    return Statement(attestation.sha256, predicate, attestation.signed_by)
+    return Statement(attestation.sha256, predicate, attestation.signed_by, is_encrypted(attestation.key))

@@ -181,6 +181,7 @@ class Examiner:
                 signed_by=signer,
                 message=drill.message,
                 drill=drill,
+                decrypted=drilled.of_encrypted,
             )
             return found, drilled.sha256
         if kind is AttestationKind.OPENED:
@@ -192,10 +193,13 @@ class Examiner:
                 passed=passed,
                 signed_by=_signer_of(opened),
                 message="" if passed else f"{unreadable} records could not be decrypted",
+                decrypted=opened.of_encrypted,
             )
             return found, opened.sha256
         read = read_statement(store, name, ReadBackup, trusted)
-        return Finding(kind=kind, time=name.moment, signed_by=_signer_of(read)), read.sha256
+        return Finding(
+            kind=kind, time=name.moment, signed_by=_signer_of(read), decrypted=read.predicate.decrypted
+        ), read.sha256
 
 
 def _signer_of(statement: Statement[Any]) -> str:

@@ -25,6 +25,7 @@ from bao_backup.core.schedule.expiry import Expiry, earliest_first
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.unmanaged import find_unmanaged
+from bao_backup.flows.check.encryption import judge_identities, judge_recipients
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.check.server import ServerCheck
 from bao_backup.flows.check.storage import StoreCheck
@@ -49,6 +50,8 @@ class CheckOrder(Value, frozen=True, kw_only=True):
     suspended: bool = False
     #: When the store's credentials and the signing key end.
     expiries: tuple[Expiry, ...] = ()
+    #: The public keys that the target encrypts to.
+    recipients: tuple[str, ...] = ()
 
 
 class CheckFlow:
@@ -103,6 +106,7 @@ class CheckFlow:
         self._server.run()
         self._store.run()
         self._look_for_unmanaged()
+        self._try_encryption()
         if self._open_copies is not None:
             self._lines.add(self._try_copies(self._open_copies))
         if self._try_isolation is not None:
@@ -124,6 +128,13 @@ class CheckFlow:
         if found:
             words, remedies = ("; ".join(texts) for texts in zip(*found, strict=True))
             self._lines.add(warned("unmanaged", words, remedies))
+
+    def _try_encryption(self) -> None:
+        recipients, listed = self._order.recipients, self._store.listed
+        for line in judge_recipients(recipients, listed[1] if listed else ()):
+            self._lines.add(line)
+        if self._context.identities:
+            self._lines.add(judge_identities(recipients, listed, self._context))
 
     def _try_copies(self, open_store: Callable[[], Store]) -> CheckLine:
         """Try the second target as the first one. It keeps its copies by rules of its own."""

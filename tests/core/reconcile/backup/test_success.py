@@ -12,6 +12,7 @@ from tests.core.reconcile.backup.world import DAY, HOUR, MINUTE, SECOND, World, 
 from bao_backup.core.catalog.backups import KeysProof, KeysState, Trigger
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.documents.status import LOCK_HOLDER, LatestSnapshot
+from bao_backup.core.health.backups import backup_findings
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.run.result import decode_result, encode_result
 
@@ -274,6 +275,17 @@ def test_a_backup_that_holds_far_less() -> None:
         assert condition is None or condition.message.startswith("x.snap has shrunk")
         assert world.status.consecutive_failures == 0
     assert len(world.told("InventoryDropped")) == 1
+
+
+def test_a_plain_backup_after_encrypted_ones() -> None:
+    """It is a finding for as long as runs report it."""
+    world = World()
+    for hour, stopped in ((1, False), (2, True), (3, False)):
+        world.until(at(f"0{hour}:00"))
+        world.finish(encryption_stopped=stopped)
+        world.settle()
+        codes = [each.code for each in backup_findings(None, world.status, at("00:00"))]
+        assert codes == ["EncryptionStopped"] * stopped
 
 
 def test_something_else_deletes_the_backups() -> None:

@@ -49,6 +49,8 @@ def mounted(work: JobWork) -> tuple[MountedVolume, ...]:
         found += _for_server(work)
     if work.signing_key:
         found.append(_secret_file("signing", work.signing_secret, SIGNING_KEY, work.signing_key))
+    if work.identity_secret:
+        found.append(_secret("identity", work.identity_secret, IN_POD.identity))
     if work.drill is not None:
         folder = str(PurePosixPath(SERVER_PROGRAM).parent)
         found.append(MountedVolume(SERVER_VOLUME, {"emptyDir": {}}, folder, read_only=False))

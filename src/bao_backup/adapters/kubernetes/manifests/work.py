@@ -91,6 +91,8 @@ class JobWork(NamedTuple):
     command: tuple[str, ...] = ()
     #: Whether the pod gets a login, and what else it needs to ask the servers.
     asks_server: bool = True
+    #: Only for drills and restores: the Secret with the identities that decrypt backups.
+    identity_secret: str = ""
     #: Only for drills.
     drill: DrillServerWork | None = None
 
@@ -149,6 +151,7 @@ def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> 
         annotations=_about(document, ""),
         deadline_seconds=command.seconds + IMAGE_SECONDS,
         command=command.arguments,
+        identity_secret=backup.drills.identity_secret if task is Task.DRILL and backup.drills else "",
         drill=_drill_server(backup) if task is Task.DRILL else None,
     )
 
@@ -213,6 +216,7 @@ def work_of_restore(
         bao=settings.bao,
         login_secret=_secret_of(restore_login(restore, cluster)),
         targets=tuple(targets),
+        identity_secret=restore.spec.identity_secret,
         signing_key=settings.signing_key,
         signing_secret=backup.signing.secret_ref.name if backup and backup.signing else "",
     )

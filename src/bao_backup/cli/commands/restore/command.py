@@ -148,6 +148,12 @@ def _options(command: Any) -> Any:
             default="",
             help="With --find-out: the safety backup of the restore.",
         ),
+        click.option(
+            "--identity-secret",
+            metavar="NAME",
+            default="",
+            help="With --kubernetes: the Secret with the identities that decrypt the backup.",
+        ),
         click.option("--yes", is_flag=True, help="Do not ask."),
         click.option(
             "--expect-sha256", metavar="HEX", default="", help="Refuse a backup with another SHA-256."
@@ -281,4 +287,5 @@ def _choice(given: dict[str, Any]) -> RestoreChoice:
         sha256=given["expect_sha256"],
         version=given["expect_version"],
         cluster_id=given["expect_cluster_id"],
+        identity_secret=given["identity_secret"],
     )

@@ -45,7 +45,7 @@ UNSEEN = timedelta(seconds=30)
 #: The supported options. Everything else comes from the cluster's document.
 _HERE = {
     *("--kubernetes", "--kubeconfig", "--context", "--cluster", "--key", "--latest", "--before", "--force"),
-    *("--accept-other-keys", "--target-name"),
+    *("--accept-other-keys", "--target-name", "--identity-secret"),
     *("--no-safety-backup", "--yes", "--expect-sha256", "--expect-version", "--expect-cluster-id"),
     *("--deadline", "--output", "--verbose"),
 }
@@ -137,6 +137,7 @@ def document_of(
                 **_which(cluster, choice, now),
                 **{name: value for name, value in expected.items() if value},
             },
+            **({"identitySecretRef": {"name": choice.identity_secret}} if choice.identity_secret else {}),
             **({"force": True} if choice.force else {}),
             **({"acceptOtherKeys": True} if choice.accept_other_keys else {}),
             **({} if choice.safety else {"safetyBackup": False}),

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
+from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
@@ -101,7 +102,9 @@ def way_back(
         safety_key: the key of the safety backup.
         state: the manager's folder, if it was given.
     """
-    place, needs = _place(source), list[str]()
+    place, needs = [*_place(source), *_identities(source)], list[str]()
+    if is_encrypted(safety_key) and not source.identity_files:
+        needs.append("the way back needs the private key of a recipient: add --identity FILE")
     which = ["--key", safety_key]
     if settings.trusted_keys and not settings.signing_key and "--config" in place:
         cluster = f"{settings.namespace}/{settings.name}"
@@ -139,7 +142,11 @@ def find_out(
     words = [*which, *_options({"--former": former}), *_place(source), *_server(choice, settings)]
     for file in source.trusted_keys:
         words += ["--trusted-key", str(file)]
-    return f"find out: {_command(['--find-out', *words])}"
+    return f"find out: {_command(['--find-out', *words, *_identities(source)])}"
+
+
+def _identities(source: ClusterSelection) -> list[str]:
+    return [word for file in source.identity_files for word in ("--identity", str(file))]
 
 
 def _command(words: Sequence[str]) -> str:

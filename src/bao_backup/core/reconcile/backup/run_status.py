@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import KeysState
+from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, SuccessfulBackup
 from bao_backup.core.reconcile.backup.observed import Run
@@ -67,6 +68,12 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     size, took = size_in_words(result.size), duration_in_words(result.finished - result.started)
     current.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {took}", *result.warnings)))
     record_checks(current, result)
+    if result.encryption_stopped:
+        current.set_condition(
+            "EncryptionStopped", "True", "EncryptionStopped", ENCRYPTION_STOPPED, since=result.finished
+        )
+    elif not attempt.target:
+        current.remove_condition("EncryptionStopped")
     if attempt.target:
         # The conditions are about the primary target. A fallback may add a loss, and never ends one.
         if result.shrunk:

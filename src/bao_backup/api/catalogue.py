@@ -1,0 +1,317 @@
+"""One cluster's backups in a target, with all that a program can do with them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.audit_trail import current_user
+from bao_backup.adapters.local.restore_lock import RestoreTarget
+from bao_backup.adapters.new_file import check_new_file, new_file
+from bao_backup.api import tasks
+from bao_backup.api.drills import Keys, drill
+from bao_backup.api.history import find_changes
+from bao_backup.api.operation import OnProgress, operation
+from bao_backup.api.restores import restore_cluster
+from bao_backup.api.secrets import OpenBackup
+from bao_backup.api.server import Server, access_of
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.retention import Plan as RetentionPlan
+from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
+from bao_backup.core.catalog.selection import ORDINARY
+from bao_backup.core.check.report import CheckReport
+from bao_backup.core.documents.encryption import check_recipient
+from bao_backup.core.documents.signing import TrustedKey
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.drill.result import DrillResult
+from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
+from bao_backup.core.run.outcome import Result, RetentionOutcome
+from bao_backup.core.run.request import kind_of_trigger, trigger_of_class
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.executor.backup import Ports, execute_backup
+from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks.check import prepare_check
+from bao_backup.flows.barrier.history import History
+from bao_backup.flows.catalog.download import download
+from bao_backup.flows.catalog.find import find_backup, find_readable
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.catalog.scrub import ScrubOutcome
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource, open_source
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
+from bao_backup.flows.run_context import RunContext
+from bao_backup.wiring import identities_in, read_trusted_keys, store_of_location, trusted_keys_of
+
+
+class Catalogue:
+    """One cluster's backups in a target. Use `open_catalogue` to get one.
+
+    Each operation is independent of the others, so threads may share a catalogue.
+    """
+
+    def __init__(
+        self,
+        namespace: str,
+        name: str,
+        location: BackupLocation,
+        environment: Mapping[str, str],
+        trusted: tuple[TrustedKey, ...],
+        identities: Sequence[Path] = (),
+    ) -> None:
+        self._identity_files = tuple(map(str, identities))
+        self._identities = identities_in(identities)
+        self._namespace = namespace
+        self._name = name
+        self._location = location
+        self._environment = environment
+        self._trusted_keys = trusted
+        self._trusted = trusted_keys_of(trusted)
+        self._store = store_of_location(location, environment)
+
+    @property
+    def location(self) -> str:
+        """The cluster's folder in the target, such as "s3://backups/team-a/default/vault"."""
+        return f"{self._store.location}/{self._location.prefix}"
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """Warnings about the target, such as plain HTTP."""
+        return self._location.target.warnings
+
+    # --- what is there -------------------------------------------------------------------------
+
+    def backups(self) -> tuple[StoredBackup, ...]:
+        """All backups of the cluster, newest first, from one LIST."""
+        return catalogue(self._store.list(self._location.prefix), self._location.prefix)
+
+    def find(self, key: str = "latest", *, progress: OnProgress | None = None) -> StoredBackup:
+        """The backup that `key` names: a full key, a part of one, or "latest" for the newest good backup."""
+        with operation(progress) as context:
+            prefix = self._location.prefix
+            return find_backup(self._store, prefix, self.backups(), key, self._trusted, context.reporter)
+
+    def receipt(self, key: str = "latest") -> Receipt:
+        """What was stored, and what is inside it. Fails for a backup without a receipt."""
+        return read_receipt(self._store, self.find(key).key)
+
+    # --- what reads a backup -------------------------------------------------------------------
+
+    def verify(self, key: str = "latest", *, progress: OnProgress | None = None) -> VerifiedBackup:
+        """Read a backup again, and compare it with its checksums and receipt. Writes a missing receipt."""
+        with operation(progress) as context:
+            flow = VerifyFlow(
+                self._namespace, self._name, self._store, self._keyed(context), target=self._location.target
+            )
+            found = self._find_readable(key, context)
+            return flow.verify(found.key, damaged=found.damaged)
+
+    def download(
+        self, key: str, file: Path, *, overwrite: bool = False, progress: OnProgress | None = None
+    ) -> Contents:
+        """Download a backup into a file, which appears only after the whole backup is verified."""
+        check_new_file(file, overwrite=overwrite, option="overwrite=True")
+        with operation(progress) as context:
+            found = self._find_readable(key, context)
+            with new_file(file, overwrite=overwrite) as (out, _):
+                return download(
+                    self._store, found.key, out.write, self._keyed(context), Recorder(self._location.target)
+                )
+
+    def open_backup(self, key: str, keys: Keys, *, progress: OnProgress | None = None) -> OpenBackup:
+        """Open a backup with its keys, to read and restore secrets. `progress` is for all of that."""
+
+        def find(context: RunContext) -> SnapshotSource:
+            stored = self._store.head(self._find_readable(key, context).key)
+            return open_source(self._store, stored, self._keyed(context), Recorder(self._location.target))
+
+        return OpenBackup(find, keys, progress)
+
+    def history(
+        self,
+        path: str,
+        keys: Keys,
+        *,
+        since: datetime | None = None,
+        until: datetime | None = None,
+        values: bool = False,
+        progress: OnProgress | None = None,
+    ) -> History:
+        """When a secret, a folder or a policy changed, and which backup has it. Check its `not_opened`."""
+        return find_changes(self._selected(), path, keys, (since, until), progress, values=values)
+
+    # --- upkeep --------------------------------------------------------------------------------
+
+    def scrub(
+        self, *, every_days: int = DEFAULT_EVERY_DAYS, max_bytes: int = 0, progress: OnProgress | None = None
+    ) -> ScrubOutcome:
+        """Verify the backups that were not read for `every_days`, up to `max_bytes` (0: no limit)."""
+        return tasks.scrub(
+            self._selected(), ScrubPolicy(every_days=every_days, max_bytes=max_bytes), progress
+        )
+
+    def copy(
+        self, into: Catalogue, *, since: datetime | None = None, progress: OnProgress | None = None
+    ) -> tuple[VerifiedBackup, ...]:
+        """Copy the good backups that the cluster's catalogue in a second target lacks, and return them."""
+        return tasks.copy(self._selected(), into._selected(), since, progress)
+
+    def plan_prune(self, policy: RetentionPolicy, *, cluster_id: str = "") -> RetentionPlan:
+        """What `prune` would keep and drop, and why. Deletes nothing."""
+        return tasks.plan_prune(self._selected(), policy, cluster_id)
+
+    def prune(
+        self, policy: RetentionPolicy, *, cluster_id: str = "", progress: OnProgress | None = None
+    ) -> RetentionOutcome:
+        """Delete the backups that the policy drops. `cluster_id` chooses among clusters in one folder."""
+        return tasks.prune(self._selected(), policy, cluster_id, progress)
+
+    def drill(
+        self,
+        key: str = "latest",
+        *,
+        keys: Keys | None = None,
+        canaries: Sequence[str] = (),
+        server_binary: Path | None = None,
+        progress: OnProgress | None = None,
+    ) -> DrillResult:
+        """Restore a backup into an isolated server, and check its data. A canary is "PATH[=SHA256]"."""
+        return drill(self._selected(), key, keys, canaries, server_binary, progress)
+
+    # --- what needs the server -----------------------------------------------------------------
+
+    def back_up(self, server: Server, *, kind: str = ORDINARY, progress: OnProgress | None = None) -> Result:
+        """Back up the cluster now. Only a complete backup becomes visible in the target.
+
+        `kind` is the backup's class: "ordinary" or "pre-upgrade".
+        """
+        trigger = trigger_of_class(kind)
+        settings = RunSettings(
+            namespace=self._namespace,
+            name=self._name,
+            kind=kind_of_trigger(trigger),
+            trigger=trigger,
+            bao=access_of(server),
+            target=self._location.target,
+            credentials=self._location.credentials,
+            trusted_keys=self._trusted_keys,
+        )
+        with operation(progress, settings.deadline_seconds) as context:
+            result, error = execute_backup(settings, context, self._environment, Ports())
+            if error is not None:
+                raise error
+            return replace(result, by=current_user())
+
+    def check(self, server: Server | None = None, *, progress: OnProgress | None = None) -> CheckReport:
+        """Test whether backups will work: server, login, store, rights and clocks.
+
+        What fails is a line of the report, and no exception. Without a server, only the target is tested.
+        """
+        bao = None if server is None else access_of(server)
+        prepared = prepare_check(self._namespace, self._name, self._location, bao)
+        with operation(progress) as context:
+            return prepared._replace(identities=self._identities).flow(context, self._environment).run()
+
+    def restore(
+        self,
+        key: str,
+        server: Server,
+        *,
+        confirm: Callable[[Proposal], bool],
+        force: bool = False,
+        safety_backup: bool = True,
+        progress: OnProgress | None = None,
+    ) -> CompletedRestore:
+        """Restore a backup into a cluster. Everything in that cluster is overwritten.
+
+        Args:
+            key: a full key, a part of it, or "latest".
+            server: the cluster that is overwritten.
+            confirm: gets the verified backup and what it would overwrite. Unless it returns True, nothing is
+                changed.
+            force: accept a snapshot of other unseal keys or of a newer version.
+            safety_backup: back up first what is overwritten.
+            progress: receives the progress.
+
+        Raises BaoBackupError. With exit code 9, it is not known whether the server took the snapshot: do not
+        send it again, but use `bao-backup restore --find-out`.
+        """
+        bao = access_of(server)
+        target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, by_name=False)
+
+        def settings(context: RunContext) -> RestoreSettings:
+            return RestoreSettings(
+                namespace=self._namespace,
+                name=self._name,
+                bao=bao,
+                choice=BackupChoice(key=self._find_readable(key, context).key),
+                source=self._location,
+                force=force,
+                safety=self._location if safety_backup else None,
+                identities=self._identity_files,
+                trusted_keys=self._trusted_keys,
+            )
+
+        return restore_cluster(target, settings, self._environment, confirm, progress)
+
+    def _selected(self) -> SelectedBackups:
+        target = OpenTarget(self._store, self._location.target, self._location.credentials)
+        return SelectedBackups(
+            target, self._namespace, self._name, trusted=self._trusted, identities=self._identities
+        )
+
+    def _keyed(self, context: RunContext) -> RunContext:
+        return context._replace(identities=self._identities)
+
+    def _find_readable(self, key: str, context: RunContext) -> StoredBackup:
+        prefix = self._location.prefix
+        return find_readable(self._store, prefix, self.backups(), key, self._trusted, context.reporter)
+
+
+def open_catalogue(
+    target: str,
+    cluster: str,
+    *,
+    credentials: Path | Mapping[str, str] | None = None,
+    trusted_keys: Sequence[Path] = (),
+    identities: Sequence[Path] = (),
+    encrypt_to: Sequence[str] = (),
+) -> Catalogue:
+    """Open the backups of one cluster. The target gets no request yet.
+
+    Args:
+        target: a URL as for `--target`: "s3://BUCKET/PREFIX", "file:///FOLDER".
+        cluster: "NAMESPACE/NAME".
+        credentials: a folder with one file for each credential; or the credentials themselves by name, such
+            as AWS_ACCESS_KEY_ID. None: the environment has them.
+        trusted_keys: files with public keys in PEM. With any key here, only backups that one of them signed
+            count as "latest", and only those are restored.
+        identities: files with the private keys that decrypt backups.
+        encrypt_to: the age or SSH public keys that new backups and copies in this target are encrypted to.
+
+    Raises BaoBackupError for a target or credentials that cannot work.
+    """
+    namespace, _, name = cluster.rpartition("/")
+    for recipient in encrypt_to:
+        check_recipient(recipient)
+    parsed = parse_target_url(target).encrypting_to(tuple(encrypt_to))
+    location = BackupLocation(
+        target=parsed,
+        credentials=CredentialFiles(
+            folder=str(credentials.absolute()) if isinstance(credentials, Path) else ""
+        ),
+        prefix=cluster_prefix(parsed.path_prefix, namespace or "default", name),
+    )
+    environment = credentials if isinstance(credentials, Mapping) else os.environ
+    return Catalogue(
+        namespace or "default", name, location, environment, read_trusted_keys(trusted_keys), identities
+    )
