@@ -24,7 +24,7 @@ def runs_of_cron():
     """The commands that tell receivers how one run ended."""
     for name in COMMANDS:
         options = {each.name for each in program.get_command(click.Context(program), name).params}
-        if {"notify", "target"} <= options and name != "check":  # it only shows its receivers
+        if {"notify", "config", "target"} <= options and name != "check":  # it only shows its receivers
             yield name
 
 

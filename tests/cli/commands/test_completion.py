@@ -60,7 +60,7 @@ def test_fish_completes(command: Command, tmp_path: Path) -> None:
         ("bao-backup list --stat", "--state"),
         ("bao-backup list --state unp", "unproven"),
         ("bao-backup list --all-", "--all-clusters"),
-        ("bao-backup verify --targ", "--target"),
+        ("bao-backup verify --trust", "--trusted-key"),
         ("bao-backup list --class ord", "ordinary"),
         ("bao-backup prune --keep-m", "--keep-monthly"),
         ("bao-backup che", "check"),

@@ -236,5 +236,8 @@ def _promises_key(lines: list[str], index: int, name: str) -> bool:
         # "Key 1: Anna" above a key names its holder.
         below = next(filter(None, lines[index + 1 : index + 3]), "")
         return not (value[0].isalpha() and not resembles_key(value) and decode_key_text(below))
-    is_title = index == 0 and any(lines[1:])
-    return not name and not is_title and resembles_key(line)
+    if name or not line:
+        return False
+    if index == 0 and not any(lines[1:]):  # no title: nothing follows it
+        return line.isalnum() or resembles_key(line)
+    return index > 0 and resembles_key(line)

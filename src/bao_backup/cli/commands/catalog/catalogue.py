@@ -14,7 +14,12 @@ from msgspec.structs import replace
 from bao_backup.cli.commands.barrier.key_generations import list_keys
 from bao_backup.cli.commands.catalog.others import list_others
 from bao_backup.cli.selection.backups import time_options
-from bao_backup.cli.selection.cluster import ClusterSelection, load_document, selection_options
+from bao_backup.cli.selection.cluster import (
+    ClusterSelection,
+    check_together,
+    load_document,
+    selection_options,
+)
 from bao_backup.cli.selection.target import (
     describe_others,
     elsewhere,
@@ -139,6 +144,7 @@ def list_command(  # noqa: PLR0913 - one for each option
 
 
 def _list_one(source: ClusterSelection, selection: Selection, output: str) -> None:
+    check_together(source)
     if source.config is not None and source.target is None and not source.target_name:
         settings, spec = load_document(source.config, source.cluster, source.secrets)
         if spec is not None and spec.secondary_targets:
