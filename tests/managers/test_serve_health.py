@@ -5,9 +5,16 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
+import threading
+from contextlib import closing
 
+import msgspec
 from tests.cli.world import plain_environment
 from tests.managers.serving import TIMEOUT, ask, command, serving
+
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.managers import embedded
+from bao_backup.managers.logs import LineLog
 
 
 def health(site, *options):
@@ -51,3 +58,18 @@ def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
     told = json.loads(ask(site, "status", "--output", "json").stdout)
     assert [each["code"] for each in told["findings"]] == ["ManagerDown"]
     assert [each["findings"][0]["code"] for each in told["clusters"]] == ["Suspended", "InvalidDocument"]
+
+
+def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):
+    """The probe before a run looks at them."""
+    site.configure(document := site.document())
+    answers = threading.Event()
+    monkeypatch.setattr(embedded, "FILE_SECONDS", 0.01)
+    monkeypatch.setattr(embedded, "bao_of", lambda _settings: answers.wait(60))
+    manager = embedded.LocalManager(
+        config=site.config, secrets=str(site.secrets), state=site.state, log=LineLog("text")
+    )
+    with closing(manager):
+        health = manager._probe_health(msgspec.convert(document, OpenBaoCluster))
+    answers.set()
+    assert (health.ready, f"{site.secrets}: no answer" in health.message) == (False, True)

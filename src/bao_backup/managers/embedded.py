@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import closing
 from functools import partial
@@ -16,10 +17,12 @@ from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.published import PublishedFindings
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock, tell_systemd_ready
+from bao_backup.blocking import FILE_SECONDS, OneAtATime
 from bao_backup.core.catalog.names import run_nonce
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
@@ -88,6 +91,7 @@ class LocalManager:
         wrap: Callable[[Runtime], Runtime] = lambda runtime: runtime,
     ) -> None:
         self._secrets = secrets
+        self._probes: dict[str, OneAtATime] = defaultdict(OneAtATime)
         self._log = log
         self._grace = grace
         self._files = WatchedFiles(
@@ -140,7 +144,11 @@ class LocalManager:
 
     def _probe_health(self, document: OpenBaoCluster) -> Health:
         try:
-            bao_of(settings_from_document(document, self._secrets)).find_leader()
+            settings = settings_from_document(document, self._secrets)
+            self._probes[document.identity].within(FILE_SECONDS, partial(bao_of, settings)).find_leader()
+        except TimeoutError as error:
+            message = f"read the Secrets in {self._secrets}: {error.strerror}; check that their disk answers"
+            return Health(ready=False, reason=ConfigurationError.reason, message=message)
         except LeaderError as error:
             return Health(ready=False, reason=error.reason, message=error.why)
         except BaoBackupError as error:
