@@ -217,7 +217,7 @@ def _changed(document: OpenBaoCluster, choice: RestoreChoice) -> OpenBaoCluster:
         server_name=choice.server_name,
         allow_insecure=choice.allow_insecure,
     )
-    return server_with(document, given, choice.token_file and choice.token_file.absolute())
+    return server_with(document, given, str(choice.token_file.absolute()) if choice.token_file else "")
 
 
 def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
@@ -68,7 +67,7 @@ def copies_with(spec: BackupSpec | None, given: Selection, now: datetime) -> Sel
     return replace(given, since=now - parse_duration(spec.copy.max_age))
 
 
-def server_with(document: OpenBaoCluster, given: ConnectionSpec, token_file: Path | None) -> OpenBaoCluster:
+def server_with(document: OpenBaoCluster, given: ConnectionSpec, token_file: str) -> OpenBaoCluster:
     """The document with the addresses, the CA, the server name and the token that are given."""
     spec, connection = document.spec, document.spec.connection
     if given.addresses:
@@ -85,6 +84,6 @@ def server_with(document: OpenBaoCluster, given: ConnectionSpec, token_file: Pat
         if given.ca_file:
             connection = replace(connection, ca_file=given.ca_file, ca_secret_ref=None)
     backup = spec.backup
-    if backup is not None and token_file is not None:
-        backup = replace(backup, auth=Auth(method=AuthMethod.TOKEN, file=str(token_file)))
+    if backup is not None and token_file:
+        backup = replace(backup, auth=Auth(method=AuthMethod.TOKEN, file=token_file))
     return replace(document, spec=replace(spec, connection=connection, backup=backup))
