@@ -123,12 +123,12 @@ class OpenEngine:
         return decompress(text or b"")
 
 
-def load_part(stored: OpenEngine, part: Part, name: str | None = None) -> Iterator[Item]:
-    """The items of a part, named by their paths in the engine."""
-    for item in part.load(stored, name):
+def load_part(stored: OpenEngine, part: Part, name: str | None = None, beside: str = "") -> Iterator[Item]:
+    """The items of a part, named by their paths in the engine. `beside`: the part that `name` is in."""
+    for item in part.load_beside(stored, beside, name) if beside else part.load(stored, name):
         stored.backup.source.context.cancellation.raise_if_cancelled()
         stage = part.stage if item.stage == Stage.ITEM else item.stage
-        yield replace(item, name=part.prefix + item.name, stage=stage)
+        yield replace(item, name=part.prefix + item.name, stage=stage, beside=bool(beside))
 
 
 def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: Selection) -> Branch:
@@ -163,8 +163,15 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
         for each in parts
         if each is not part and (each.always or (each.with_enable and selection.enable))
     ]
-    items = chain([first], found, *(load_part(stored, each) for each in others))
-    return Branch(items, Folders(session, engine, {each.prefix: each for each in (part, *others)}))
+    rest = [each for each in parts if each is not part and each not in others]
+    items = chain(
+        [first],
+        found,
+        *(load_part(stored, each) for each in others),
+        *(load_part(stored, each, wanted, part.prefix) for each in rest),
+    )
+    listed = [each.prefix for each in (part, *others)]
+    return Branch(items, Folders(session, engine, {each.prefix: each for each in parts}, listed))
 
 
 def _select(parts: Sequence[Part], name: str, doing: str, *, recursive: bool) -> tuple[Part, str | None]:

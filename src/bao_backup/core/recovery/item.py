@@ -44,6 +44,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     stage: int = Stage.ITEM
     #: If it is not restored, no item of a later stage is whose name begins like this.
     guards: str = ""
+    #: Whether nobody named it: it comes along with another item, and leaves what the server has.
+    beside: bool = False
 
     def __repr__(self) -> str:
         """Only the name."""

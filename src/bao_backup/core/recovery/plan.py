@@ -91,5 +91,6 @@ def decide(item: Item, found: Found | None, *, overwrite: bool) -> Action:
     if item.absent or found is None:
         return Action.UNREADABLE if item.unreadable else Action.NOT_ALIVE
     if found.presence in (Presence.DIFFERENT, Presence.KEPT):
-        return Action.OVERWRITE if overwrite and found.presence is Presence.DIFFERENT else Action.CHANGED
+        replaces = overwrite and found.presence is Presence.DIFFERENT and not item.beside
+        return Action.OVERWRITE if replaces else Action.CHANGED
     return Action.CREATE if found.presence is Presence.MISSING else Action.UNCHANGED

@@ -52,13 +52,19 @@ class ServerFolder:
 class Folders(ServerFolder):
     """Several folders as one `Destination`. Each item's name begins with its folder."""
 
-    def __init__(self, session: Session, engine: str, folders: Mapping[str, Destination]) -> None:
+    def __init__(
+        self, session: Session, engine: str, folders: Mapping[str, Destination], listed: Sequence[str] = ()
+    ) -> None:
         super().__init__(session, engine, "")
-        self._folders = folders
+        self._folders, self._listed = folders, listed
 
     def names(self) -> Iterator[str]:
-        """The names in all of them."""
-        return (prefix + name for prefix, folder in self._folders.items() for name in folder.names())
+        """The names in the `listed` folders. By default, all are."""
+        return (
+            prefix + name
+            for prefix in self._listed or self._folders
+            for name in self._folders[prefix].names()
+        )
 
     def look(self, item: Item) -> Found:
         """As its folder."""

@@ -62,6 +62,10 @@ class Part(ServerFolder, ABC):
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """The backup's item of this name, or all for None. They are consumed once, and may be lazy."""
 
+    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:  # noqa: ARG002
+        """Its items that belong to what another part loads for `name`. They overwrite nothing."""
+        return ()
+
     @abstractmethod
     def look(self, item: Item) -> Found:
         """See `Destination`."""

@@ -49,6 +49,13 @@ The token needs these permissions; list only with --recursive:
                  ENGINE/roles/NAME      read, update, list
                  ENGINE/issuers/        list; issuer/*: read, on OpenBao
                  ENGINE/issuers/import* update, on OpenBao
+  PKI            ENGINE/issuers, keys   list
+                 ENGINE/issuer/*, config/*, roles/*, cel/roles/*:
+                                        read, update, list
+                 ENGINE/key/*, cert/*, crl/rotate: read
+                 ENGINE/issuers/import/cert, keys/import, revoke: update
+  database       ENGINE/config/*, roles/*, static-roles/*:
+                                        create, read, update, list
   --enable       sys/mounts, sys/auth   read, also for a namespace
                  sys/mounts/ENGINE      update
                  sys/auth/METHOD        update, sudo; .../tune: also read
@@ -104,8 +111,8 @@ def restore_command(  # noqa: PLR0913 - its options
     new versions, with their metadata, and names each old version that this destroys. It leaves alone what
     somebody changes meanwhile. After an interruption, the same command goes on.
 
-    Roles of engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway
-    server, as `browse` starts it. An AppRole gets its role id back. Secret ids and passwords are not
+    Roles of SSH engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway
+    server, as `browse` starts it. An AppRole gets its role id back. Secret ids and users' passwords are not
     restorable. A key that the server has is never replaced. The path of a namespace restores all that is in
     it.
     """

@@ -8,11 +8,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bao_backup.adapters.openbao.recovery.kind import Kind
+from bao_backup.adapters.openbao.recovery.kinds.database import DATABASE
+from bao_backup.adapters.openbao.recovery.kinds.pki import PKI
 from bao_backup.adapters.openbao.recovery.kinds.ssh import SSH
 from bao_backup.adapters.openbao.recovery.kinds.transit import TRANSIT
 
 #: By the type of the engine.
 KINDS: Mapping[str, Kind] = {
+    "database": DATABASE,
+    "pki": PKI,
     "ssh": SSH,
     "transit": TRANSIT,
 }

@@ -1,0 +1,187 @@
+"""A PKI engine, in the order of its writes: configuration, issuers, revocations, keys, CRLs and roles.
+
+All is read from records. The API has no import for a certificate that is not revoked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.recovery.kind import Fields, Kind, Part, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.recovery.kinds.pki_issuers import (
+    DEFAULT_ISSUER,
+    ISSUER,
+    KEY,
+    KEY_STAGE,
+    Authority,
+    Chains,
+    Issuers,
+    Keys,
+)
+from bao_backup.adapters.openbao.recovery.kinds.pki_revocations import Crls, Revocations
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.recovery.item import Item, Stage, same_value
+from bao_backup.core.recovery.pki import CEL_ROLE, CONFIGS, DEFAULT, role_fields
+from bao_backup.core.recovery.plan import CONFLICT, Found, Presence
+
+_Decoder = Callable[[bytes], dict[str, Any] | None]
+_CEL = "cel/roles/"
+
+
+class Referring(Fields):
+    """Objects that may name an issuer by its id, such as roles. `record`: their path in the storage."""
+
+    #: Vault takes it, and only its Enterprise edition returns it.
+    hidden = frozenset({"no_store_metadata"})
+
+    def __init__(self, authority: Authority, path: str, record: str, decode: _Decoder) -> None:
+        super().__init__(authority.session, authority.engine, path)
+        self._authority, self._record, self._decode = authority, record, decode
+
+    def names(self) -> Iterator[str]:
+        """Only OpenBao has the path of CEL roles."""
+        return (
+            iter(self._session.list(self.path(""), optional=True)) if self.prefix == _CEL else super().names()
+        )
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
+        """With the issuers that each refers to."""
+        return (self._item(backup, *pair) for pair in backup.records(self._record) if name in (None, pair[0]))
+
+    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+        """Those that have the id of a restored issuer."""
+        issuers = self._authority.select(backup, ISSUER, name) if prefix == ISSUER else {}
+        items = self.load(backup, None) if issuers else ()
+        return (item for item in items if issuers.keys() & {*item.settings.get("references", ())})
+
+    def look(self, item: Item) -> Found:
+        """One that still has the id of a lost issuer is missing."""
+        live, found = self._authority.live, super().look(self._authority.translate(item))
+        lost = any(each not in live.all(ISSUER) for each in item.settings["references"])
+        if lost and super().look(item).presence is Presence.SAME:
+            found = Found(Presence.MISSING, found.state, "it gets the new id of its issuer")
+        return replace(found, guarded=True)
+
+    def write(self, item: Item, found: Found) -> str:
+        """The ids are known only now, so the check for a change is here."""
+        if super().look(item).state != found.state:
+            return CONFLICT
+        return super().write(self._authority.translate(item), found)
+
+    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+        """Vault stores a role's default digest as 0 or as 256, by the issuer that it finds at that time."""
+        same = {item.data.get("signature_bits"), fields.get("signature_bits")} == {0, 256}
+        return [name for name in super().differing(item, fields) if not (same and name == "signature_bits")]
+
+    def _item(self, backup: StoredEngine, name: str, text: bytes) -> Item:
+        if (fields := self._decode(text)) is None:
+            return unknown_form(name)
+        return Item(name, fields, {"references": self._authority.references(backup, ISSUER, fields.values())})
+
+
+class Config(Referring):
+    """One path of the configuration. While it has the values of a new engine, it counts as missing."""
+
+    #: The API takes its nanoseconds, and returns them in another form.
+    hidden = frozenset({"pause_duration"})
+
+    def __init__(self, authority: Authority, path: str, stage: int, record: str = "") -> None:
+        super().__init__(authority, path, record or path, CONFIGS[path].decode)
+        self.stage, self.with_enable = stage, stage < Stage.BASIS
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
+        """Nothing if it was never written."""
+        if (text := backup.record(self._record)) is not None:
+            yield self._item(backup, "", text)
+
+    def look(self, item: Item) -> Found:
+        """Compare with the defaults, too."""
+        found, defaults = super().look(item), CONFIGS[self.prefix].defaults
+        if found.presence is Presence.DIFFERENT:
+            fields = self.read("") or {}
+            if all(same_value(fields.get(name), defaults.get(name)) for name in found.state["set"]):
+                return replace(found, presence=Presence.MISSING, note="", loss="")
+        return found
+
+    def body(self, item: Item, found: Found) -> dict[str, Any]:
+        """Servers refuse an empty URL in `config/cluster`."""
+        fields, there = super().body(item, found), found.state.get("set", ())
+        fields |= {name: f"{fields[name]}ns" for name in self.hidden & fields.keys()}
+        return {name: value for name, value in fields.items() if value != "" or name in there}
+
+
+class Default(Fields):
+    """Which issuer or key is the default one. It is missing while the server has none."""
+
+    def __init__(self, authority: Authority, folder: str, path: str, stage: int) -> None:
+        super().__init__(authority.session, authority.engine, path)
+        self._authority, self._of, self.stage = authority, folder, stage
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
+        """No API unsets a default, and an import sets one."""
+        text = backup.record(self.prefix)
+        if (fields := {} if text is None else DEFAULT.decode(text)) is None:
+            yield unknown_form("")
+        elif references := self._authority.references(backup, self._of, [fields.get("default")]):
+            yield Item("", fields, {"references": references})
+        elif self._authority.select(backup, self._of):
+            yield Item("", absent="the backup has no default; a server without one takes the first import")
+
+    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+        """Only with the one that was the default."""
+        chosen = self._authority.select(backup, prefix, name) if prefix == self._of else {}
+        items = self.load(backup, None) if chosen else ()
+        return (item for item in items if item.data.get("default") in chosen)
+
+    def look(self, item: Item) -> Found:
+        """An id that the server lacks is never its default."""
+        found = replace(super().look(self._authority.translate(item, self._of)), guarded=True)
+        if found.presence is Presence.DIFFERENT and "default" not in found.state["set"]:
+            return Found(Presence.MISSING, guarded=True)
+        return found
+
+    def write(self, item: Item, found: Found) -> str:
+        """It replaces the default that an import of this restore has set."""
+        return super().write(self._authority.translate(item, self._of), found)
+
+
+def _parts(session: Session, engine: str) -> Sequence[Part]:
+    authority = Authority(session, engine)
+    return (
+        Issuers(authority),
+        Keys(authority),
+        Chains(authority),
+        Referring(authority, "roles/", "role/", role_fields),
+        Referring(authority, _CEL, "cel/role/", CEL_ROLE.decode),
+        Revocations(authority),
+        Crls(authority),
+        Config(authority, "config/cluster", Stage.RESTRICTION),
+        Config(authority, "config/urls", Stage.RESTRICTION + 1, record="urls"),
+        Config(authority, "config/crl", Stage.RESTRICTION + 1),
+        Default(authority, ISSUER, DEFAULT_ISSUER, Stage.BASIS + 2),
+        Default(authority, KEY, "config/keys", KEY_STAGE + 2),
+        Config(authority, "config/auto-tidy", Stage.ITEM),
+        # It names roles, and lets clients order certificates without a token.
+        Config(authority, "config/acme", Stage.ITEM + 1),
+    )
+
+
+_RESTORED = (
+    *("config/issuer", "config/key", "config/cluster", "config/crl", "config/auto-tidy", "config/acme"),
+    *("role/", "cel/role/", "revoked/", "urls"),
+)
+#: What the server derives, and what remains of the time before engines had several issuers.
+_DERIVED_RECORDS = ("crl", "unified-crls/", "delta-wal/", "config/legacyMigration", "config/ca_bundle", "ca")
+
+PKI = Kind(
+    _parts,
+    dict.fromkeys((*_RESTORED, *_DERIVED_RECORDS), "")
+    | {
+        "certs/": "those that are not revoked stay valid, but a new engine neither lists them nor revokes "
+        "them by serial number; give it the certificate itself",
+        "acme/": "the clients of a new engine register again, with new external account bindings",
+    },
+)
