@@ -7,6 +7,7 @@ from collections.abc import Callable
 from bench.backup.encrypted import encrypted
 from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue, requests
+from bench.lost_ca import lost_ca
 from bench.many_secrets import many_secrets
 from bench.opening import opening
 from bench.operator.scale import operator
@@ -40,4 +41,5 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "page": lambda stage, plan: status_page(stage.folder, plan.clusters),
     "secrets": lambda stage, plan: many_secrets(stage.folder, plan.records, plan.history, stage.say),
     "recover": lambda stage, plan: recovering(stage.folder, plan.recovered, stage.say),
+    "pki": lambda stage, plan: lost_ca(stage.folder, plan.recovered, stage.say),
 }

@@ -28,7 +28,7 @@ TREE = Path(__file__).resolve().parents[2]
 GROUPS = {
     "real": ("backup", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
-    "files": ("page", "secrets", "recover"),
+    "files": ("page", "secrets", "recover", "pki"),
     "operator": ("operator",),
     "targets": ("targets",),
     "beside a failure": ("opening",),
@@ -100,6 +100,7 @@ def test_secrets_and_the_status_page(tmp_path: Path) -> None:
     assert targets(found["page"]) == [None, 300, 300, 300]
     assert targets(found["secrets"]) == [None, None, 1.2, 1.2, None, 150]
     assert targets(found["recover"]) == [0.1, 150]
+    assert targets(found["pki"]) == [None, 150]
     assert 0 < found["secrets"]["rows"]["peak memory"]["value"] < 150
 
 
