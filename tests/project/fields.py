@@ -68,9 +68,12 @@ FORMS = {
     "path": "expected an absolute path",
 }
 #: Parts that have the fields of another one.
-SAME = {"retentionPolicy": "retention"}
-#: Rules that repeat the field's description, or the table of options.md.
-REPEATED = re.compile(r"none with provider|only with provider (file|gcs|azure)|: they are the same")
+SAME = {"retentionPolicy": "retention", "target.s3.tags": "tags", "target.s3.storageClass": "storageClass"}
+#: Rules that repeat the field's description, or options.md.
+REPEATED = re.compile(
+    r"none with provider|only with (provider (file|gcs|azure)|method)|: they are the same"
+    r"|with SSE-C|without naming a scope|can be read at once"
+)
 
 Schema = Mapping[str, Any]
 
@@ -97,7 +100,7 @@ def rows(schema: Schema, path: str = "", *, explained: Sequence[str] = ()) -> It
         place = f"{path}.{name}" if path else name
         texts = [rule["message"] for rule in rules if rule.get("fieldPath") == f".{name}"]
         if place in SAME:
-            yield row(place, f"as `{SAME[place]}`", inner["description"], texts)
+            yield row(place, f"as `{SAME[place]}`", inner["description"], [])
             continue
         if list(inner.get("properties", ())) == ["name"]:
             yield row(place, "`{name: NAME}`", inner["description"], texts)

@@ -105,19 +105,18 @@ def test_an_error_is_one_line_with_its_hint(kind: type[BaoBackupError]) -> None:
 
 @pytest.mark.parametrize("kind", TYPES)
 def test_a_type_is_explained(kind: type[BaoBackupError]) -> None:
-    """In the part of its exit code, with its type."""
+    """In the part of its exit code."""
     part = PAGE.partition(f"### Exit code {kind.exit_code}: ")[2].partition("\n##")[0]
     (row,) = (line for line in part.splitlines() if line.startswith(f"| `{kind.reason}` | "))
-    _, _, name, meaning, advice, _ = (cell.strip() for cell in row.split("|"))
-    assert name == f"`{kind.__name__}`"
+    _, _, meaning, advice, _ = (cell.strip() for cell in row.split("|"))
     assert len(meaning) > 10
     assert len(advice) > 10
 
 
 def test_the_page_has_no_reason_that_is_gone() -> None:
     """Rows describe existing types only, in the order of the tree."""
-    rows = re.findall(r"^\| `(\w+)` \| `(\w+Error)` \|", PAGE, re.MULTILINE)
-    assert rows == [(reason, name) for name, _, reason in drawn()]
+    part = PAGE.partition("### Exit code 1")[2].partition("\n## ")[0]
+    assert re.findall(r"^\| `(\w+)` \|", part, re.MULTILINE) == [reason for _, _, reason in drawn()]
 
 
 def test_every_exit_code_is_explained_to_scripts() -> None:

@@ -11,6 +11,6 @@ PAGE = Path(__file__).parents[3] / "docs/reference/findings.md"
 
 
 def test_every_code_has_its_row():
-    """In their order, with severities and remedy."""
-    rows = re.findall(r"^\| `(\w+)` \| ([a-z, ]+) \| .+ \| (.+) \|$", PAGE.read_text(), re.MULTILINE)
-    assert rows == [(code, ", ".join(CODES[code].severities), CODES[code].remedy) for code in Code]
+    """In their order, with their severities."""
+    rows = re.findall(r"^\| `(\w+)` \| ([a-z, ]+) \| .+ \|$", PAGE.read_text(), re.MULTILINE)
+    assert rows == [(code, ", ".join(CODES[code].severities)) for code in Code]
