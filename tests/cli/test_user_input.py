@@ -13,6 +13,7 @@ from tests.core.snapshot.archives import GENUINE
 
 import bao_backup
 from bao_backup import user_input
+from bao_backup.adapters import documents
 from bao_backup.adapters.documents import read_documents
 from bao_backup.core.decoding import DEEPEST, WIDEST, LimitError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -147,6 +148,16 @@ def test_ten_thousand_clusters_in_one_file(world, form):
         file = world.config
         file.write_text(json.dumps(listed))
     assert [each.content for each in read_documents(file)] == items
+
+
+def test_a_command_parses_its_documents_once(command, monkeypatch):
+    """With 10,000 clusters, each time takes a minute, and the nodes for the warnings take gigabytes."""
+    parsed = []
+    monkeypatch.setattr(
+        documents, "load_yaml", lambda *given: parsed.append(1) or user_input.load_yaml(*given)
+    )
+    monkeypatch.setattr(documents, "_compose", parsed.append)
+    assert (command("prune", "--max-count", "1").code, parsed) == (0, [1])
 
 
 def test_a_foreign_list_is_no_list_of_objects(command, world):

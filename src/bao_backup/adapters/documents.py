@@ -57,7 +57,7 @@ class Document(NamedTuple):
         found: list[Problem] = []
         if self.has_mistyped_kind:
             found.append(Problem("kind", f"this document is ignored; did you mean {CLUSTER_KIND}?"))
-        if self.content.get("kind") == CLUSTER_KIND and (node := self._node()):
+        if self.content.get("kind") == CLUSTER_KIND and _may_surprise(self.text) and (node := self._node()):
             found += _surprises(find_node(node, self.item)[1], "")
         return self.with_places(found)
 
@@ -170,6 +170,13 @@ def _advice(text: str, *numbers: int) -> str | None:
         if re.match(r" *\t", line):
             return f"indent line {number + 1} with spaces, not with a tab"
     return None
+
+
+@functools.lru_cache(maxsize=1)
+def _may_surprise(text: str) -> bool:
+    """Whether `_surprises` can find anything. The nodes of 10,000 clusters take gigabytes."""
+    number = r"""(?:[\s,\[]|["']:)(?:0[0-7]+|[0-9]+(?::[0-9]+)+)(?![\w"':])"""
+    return bool(name_look_alike(text) or re.search(r"\\[xuU_]", text) or re.search(number, text))
 
 
 def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import click
@@ -33,3 +34,16 @@ def in_context(work: Callable[[], T]) -> Callable[[], T]:
         return work()
 
     return run
+
+
+def read_once(file: Path, read: Callable[[Path], T]) -> T:
+    """`read(file)`, once for each version of the file: a command asks several times, and it may be large."""
+    context = click.get_current_context(silent=True)
+    known: dict[object, T] = context.meta.setdefault("bao_backup.read", {}) if context else {}
+    try:
+        status = file.stat()
+    except OSError:
+        return read(file)
+    if (version := (read, file, status.st_ctime_ns, status.st_size)) not in known:
+        known[version] = read(file)
+    return known[version]

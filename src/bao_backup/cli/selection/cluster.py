@@ -14,6 +14,7 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
+from bao_backup.cli.invocation import read_once
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
@@ -275,7 +276,7 @@ def _clusters_in(config: Path) -> dict[str, list[Document]]:
     from bao_backup.core.documents.cluster import CLUSTER_KIND
 
     files = [config] if config == STANDARD_INPUT else document_files(config)
-    documents = [document for file in files for document in read_documents(file)]
+    documents = [document for file in files for document in read_once(file, read_documents)]
     named: dict[str, list[Document]] = {}
     for document in documents:
         _warn(document.warnings())
@@ -345,6 +346,5 @@ def secrets_beside(config: Path, secrets: Path | None) -> str:
 
 
 def _name_of(content: dict[str, Any]) -> str:
-    metadata = content.get("metadata")
-    metadata = metadata if isinstance(metadata, dict) else {}
+    metadata = content["metadata"] if isinstance(content.get("metadata"), dict) else {}
     return f"{metadata.get('namespace') or 'default'}/{metadata.get('name') or ''}"
