@@ -1,9 +1,11 @@
-"""Fallback targets on a real node: the primary target cannot be mounted, refuses, is dead or stalls."""
+"""Several targets on a real node: copies, and a primary that is not mounted, refuses, is dead or stalls."""
 
+import secrets
 import socket
 
 import pytest
 from tests.cluster.node.restores import NEW, OLD, RestoreSite
+from tests.cluster.node.site import RIGHTS
 from tests.cluster.restores.site import until_phase
 from tests.harness.ports import free_ports
 
@@ -39,6 +41,23 @@ def site(node_site, manager, real_node, tmp_path_factory):
         node_site.add("refusing", target=hasty | {"bucket": "of-others"}, **given)
         yield site
     site.close()
+
+
+def test_each_target_is_checked_and_gets_its_copy(site):
+    """By Jobs with its own keys, which open no other bucket."""
+    on, bucket = site.on, f"{site.namespace}-far"
+    on.minio.root.make_bucket(bucket)
+    keys = on.minio.add_user(secrets.token_hex(8), secrets.token_urlsafe(24), RIGHTS, [bucket]).keys
+    secret = {"accessKeyId": keys.access_key, "secretAccessKey": keys.secret_key, "caCert": on.ca}
+    far = {"name": "far", "target": on.target(bucket=bucket, credentialsSecretRef=on.secret("far", secret))}
+    on.add("healthy", trigger="please", checkOnCreate=True, secondaryTargets=[far])
+    for kind in ("ConfigurationProven", "BackupsCopied-far"):
+        known = lambda kind=kind: on.condition("healthy", kind).get("status") in {"True", "False"}  # noqa: E731
+        on.until(kind, known, seconds=GIVEN_UP)
+        assert on.condition("healthy", kind)["status"] == "True", on.condition("healthy", kind)
+    assert on.backup("healthy")["check"]["target"] == "far"
+    assert f"{on.backup('healthy')['lastBackupName']}.json" in on.minio.root.keys_in(bucket)
+    on.minio.root.remove_bucket(bucket)
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ import pytest
 from tests.harness.process import wait_until
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.servers.backup.test_disk import remount, small_disk  # noqa: F401 - a fixture
 from tests.servers.backup.test_schedule import Manager, proven
 from tests.servers.places import FolderPlace
 
@@ -103,8 +104,7 @@ def cases():
     """Every step from cron. The manager's runs are the same programs, so one step for each fault will do."""
     for number, fault in enumerate(FAULTS):
         for role in ("primary", "second"):
-            steps = ("upload",) if fault == "stalled" else tuple(STEPS)
-            yield pytest.param((Cron, role, fault, steps), id=f"cron-{role}-{fault}")
+            yield pytest.param((Cron, role, fault, tuple(STEPS)), id=f"cron-{role}-{fault}")
         role = ("primary", "second")[number % 2]
         yield pytest.param((Serve, role, fault, (NEEDED[number],)), id=f"serve-{role}-{fault}")
 
@@ -127,7 +127,9 @@ def test_a_bucket_fails(openbao, site, in_bucket, in_folder, spare, proxy, case)
         assert key in proven(in_bucket if role == "primary" and not taken_by else in_folder), step
         if step in NEEDED:
             assert (taken_by, failing) == ("second" if role == "primary" else "", {role}), step
-            assert proven(in_bucket) == before, step
+            # A stalled request of the step before may still arrive.
+            there = [each for each in proven(in_bucket) if fault != "stalled" or each in before]
+            assert there == before, step
         assert proven(in_bucket), step
         assert role == "primary" or proven(spare) == [key], step
     proxy.set()
@@ -135,6 +137,20 @@ def test_a_bucket_fails(openbao, site, in_bucket, in_folder, spare, proxy, case)
     assert (taken_by, failing) == ("", set())
     assert [key in proven(each) for each in (in_bucket, in_folder, spare)] == [True] * 3
     assert site.run("verify", NAME, key, "--target-name", role).code == 0
+
+
+@pytest.mark.parametrize(("driver", "role"), [(Cron, "primary"), (Cron, "second"), (Serve, "primary")])
+def test_a_disk_is_read_only_or_full(openbao, site, small_disk, in_folder, spare, driver, role):  # noqa: F811
+    """It keeps its last backup, although its retention would make room."""
+    targets = [small_disk.target(site), in_folder.target(site)]
+    describe(site, openbao, *(targets if role == "primary" else targets[::-1]), spare)
+    manager = driver(site)
+    first, _, _ = manager.slot()
+    (small_disk.path / "filling").write_bytes(bytes(shutil.disk_usage(small_disk.path).free))
+    for mode in ("rw", "ro"):
+        remount(small_disk, mode)
+        key, _, failing = manager.slot()
+        assert (failing, proven(small_disk), proven(in_folder)) == ({role}, [first], [key]), mode
 
 
 @pytest.mark.parametrize("driver", [Cron, Serve])
