@@ -1,4 +1,4 @@
-"""`secrets list` and `history` name keys, CAs and roles by the paths that a real server reads."""
+"""`secrets list`, `history` and `diff` name keys, CAs and roles by the paths that a real server reads."""
 
 import json
 
@@ -29,7 +29,7 @@ MOUNTS = {
 }
 
 
-def test_list_and_history(site, tmp_path, capfd):
+def test_list_history_and_diff(site, tmp_path, capfd):
     """History leads to the backup that has a lost key, and shows nothing of a record, even with --values."""
     target, keys = f"--target=file://{tmp_path}/target", f"--unseal-keys={site.keys}"
     server = (f"--address={site.cluster.leader().url}", f"--ca-file={site.cluster.ca_file}")
@@ -46,11 +46,13 @@ def test_list_and_history(site, tmp_path, capfd):
         for name, body in writes.items():
             site.ask("PUT", f"{path}/{name}", body)
     site.read("cards/wrapping_key")
+    names = set()
     site.back_up()
     for path, (_, writes) in MOUNTS.items():
         listed = [each["path"] for each in run("secrets", "list", str(site.snapshot), path, keys)]
         assert len(listed) == len(writes), listed
         assert all(site.read(each) for each in listed), listed
+        names.update(listed)
     assert run("secrets", "list", str(site.snapshot), "ca/issuer", keys) == [{"path": "ca/issuer/main"}]
 
     first = run("backup", target, *server, f"--token-file={site.token}")["key"]
@@ -71,3 +73,16 @@ def test_list_and_history(site, tmp_path, capfd):
             if each["change"] != "found"
         ]
         assert later == expected
+
+    def diff(*arguments):
+        rows = run("secrets", "diff", target, *arguments, keys, "--values")
+        assert not any(each["fields"] for each in rows)
+        return {each["path"]: each["change"] for each in rows}
+
+    lost = {"cards/keys/a": "removed", "auth/apps/role/a": "removed"}
+    assert diff(first, second) == lost | {"cards/keys/b": "changed"}
+    assert diff(second, first, "auth/apps") == {"auth/apps/role/a": "added"}
+    for path in MOUNTS:
+        site.ask("DELETE", f"sys/{path}" if "/" in path else f"sys/mounts/{path}")
+    site.back_up()
+    assert diff(first, str(site.snapshot)) == dict.fromkeys(names, "removed")

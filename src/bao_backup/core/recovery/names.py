@@ -28,13 +28,25 @@ def named_records(mount: Mount) -> Mapping[str, str]:
 
 
 def has_names(mount: Mount) -> bool:
-    """Whether `secrets list` and `history` know what a mount holds."""
+    """Whether `secrets list`, `history` and `diff` know what a mount holds."""
     return mount.is_kv or mount.is_policies or bool(named_records(mount))
 
 
-def api_name(mount: Mount, prefix: str, stored: str, text: bytes) -> str:
-    """The path in the API of the opened record at `stored`, which begins with a key of `named_records`."""
+def named_prefix(mount: Mount, path: bytes) -> str | None:
+    """The key of `named_records` that a storage path of the mount is an item of. None for other records."""
+    stored = _stored(mount, path)
+    prefix = next((each for each in named_records(mount) if stored.startswith(each)), None)
+    # Deeper records are no items, such as transit's own key for imports.
+    return None if prefix is None or "/" in stored[len(prefix) :] else prefix
+
+
+def api_name(mount: Mount, prefix: str, path: bytes, text: bytes) -> str:
+    """The path in the API of an opened record, given its `named_prefix`."""
     name = (read_data(text) or {}).get("name") if prefix == _ISSUERS else None
     return named_records(mount)[prefix] + (
-        name if name and isinstance(name, str) else stored.removeprefix(prefix)
+        name if name and isinstance(name, str) else _stored(mount, path).removeprefix(prefix)
     )
+
+
+def _stored(mount: Mount, path: bytes) -> str:
+    return path[len(mount.engine_folder) :].decode("utf-8", "replace")

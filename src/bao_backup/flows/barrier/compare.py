@@ -17,6 +17,7 @@ from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.kv import METADATA, SALT, VERSIONS, Stock, VersionState, read_data, version_path
 from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.recovery.names import api_name, has_names, named_prefix, named_records
 from bao_backup.core.recovery.policies import INTERNAL_POLICIES
 from bao_backup.flows.barrier.entries import read_until
 from bao_backup.flows.barrier.secrets import (
@@ -29,7 +30,7 @@ from bao_backup.flows.barrier.secrets import (
 from bao_backup.flows.barrier.spill import Repeatable, Sorter
 from bao_backup.flows.catalog.source import SnapshotSource
 
-_ENGINE = re.compile(rb"(?:namespaces/[0-9a-f-]{36}/)?(?:logical/[0-9a-f-]{36}|sys/policy)/")
+_ENGINE = re.compile(rb"(?:namespaces/[0-9a-f-]{36}/)?(?:(?:logical|auth)/[0-9a-f-]{36}|sys/policy)/")
 #: The first storage path after all engines and policies.
 _BEHIND_POLICIES = b"sys/policy0"
 #: The parts of a difference while it is sorted.
@@ -64,6 +65,11 @@ class SecretSummary(NamedTuple):
     def path(self) -> str:
         """Its path with namespace and engine."""
         return self.mount.full_path + self.name
+
+    @property
+    def is_opaque(self) -> bool:
+        """Whether it is a key, CA, connection or role. Its record may hold a private key, and never shows."""
+        return bool(named_records(self.mount))
 
     def is_below(self, folder: str) -> bool:
         """Whether it is below a path, which may be written with or without its namespace."""
@@ -110,7 +116,7 @@ class ComparedBackup:
 
     Attributes:
         mounts: all engines of its open namespaces.
-        compared: its KV engines and its policies, by their folders.
+        compared: the mounts whose items have names, and its policies, by their folders.
         gaps: what could not be read so far.
     """
 
@@ -122,7 +128,7 @@ class ComparedBackup:
         self._lacks_mounts = bool(self.gaps.damaged or self.gaps.wrapped or self.gaps.unknown)
         self._keyrings = keyrings
         self.aes = keyrings.aes
-        engines = (*(mount for mount in self.mounts if mount.is_kv), *found.policy_mounts)
+        engines = filter(has_names, (*self.mounts, *found.auth_mounts, *found.policy_mounts))
         self.compared = {mount.engine_folder: mount for mount in engines}
         #: Folder of a versioned engine -> its salt, once it was read.
         self._salts: dict[bytes, bytes] = {}
@@ -135,13 +141,14 @@ class ComparedBackup:
         return unknown or mount.namespace.startswith(tuple(self.gaps.closed))
 
     def summaries(self) -> Iterator[SecretSummary]:
-        """Every secret of the KV engines, and every policy."""
-        engine, mount = b"", None
+        """Every secret, policy, key, CA, connection and role."""
+        engine, mount, summarise = b"", None, self._summarise
         for path, value in read_until(self._source, _BEHIND_POLICIES):
             if not engine or not path.startswith(engine):
                 engine = _engine(path)
                 mount = self.compared.get(engine)
-            summary = None if mount is None else self._summarise(mount, path, value)
+                summarise = self._summarise_named if mount and named_records(mount) else self._summarise
+            summary = None if mount is None else summarise(mount, path, value)
             if summary is not None:
                 yield summary
 
@@ -204,6 +211,13 @@ class ComparedBackup:
             self.lacking[mount.folder] -= self.gaps.decrypt(self._keyrings, path, value) is not None
         return None
 
+    def _summarise_named(self, mount: Mount, path: bytes, value: bytes) -> SecretSummary | None:
+        if (prefix := named_prefix(mount, path)) is None:
+            return None
+        text = self.gaps.decrypt(self._keyrings, path, value)
+        digest = None if text is None else hashlib.sha256(text).digest()
+        return SecretSummary(path, mount, api_name(mount, prefix, path, text or b""), 0, digest)
+
     def value_path(self, secret: SecretSummary) -> bytes:
         """The storage path of a secret's current value. Its engine must have been read."""
         if secret.mount.unversioned_name(secret.place) is not None:
@@ -230,7 +244,10 @@ def compare_secrets(
     found, compared = Sorter(old.aes), 0
     for before, after in _pairs(old.summaries(), new.summaries()):
         sides = [side for side in (before, after) if side is not None]
-        if any(side.digest is None or old.may_hide(side.mount) or new.may_hide(side.mount) for side in sides):
+        # A key that is wrapped with the seal still has a name, so it is seen to come and go.
+        by_name = len(sides) == 1 and sides[0].is_opaque
+        unread = not by_name and any(side.digest is None for side in sides)
+        if unread or any(old.may_hide(side.mount) or new.may_hide(side.mount) for side in sides):
             continue
         if any(side.is_below(below) for side in sides):
             compared += 1
@@ -266,6 +283,8 @@ def _add_values(found: Sorter, old: ComparedBackup, new: ComparedBackup, *, keep
     of_old, of_new = Sorter(old.aes), Sorter(new.aes)
     for order, encoded in found:
         _, before, after = _DIFFERENCE.decode(encoded[1:])
+        if any(side is not None and side.is_opaque for side in (before, after)):
+            continue
         if before is not None and keep:
             of_old.add(old.value_path(before), order)
         if after is not None and (keep or after.state is not None):

@@ -24,7 +24,7 @@ from bao_backup.core.barrier.kv import (
 )
 from bao_backup.core.barrier.kv_names import NAME_KEYS, metadata_path, read_name_key
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.recovery.names import api_name, named_records
+from bao_backup.core.recovery.names import api_name, named_prefix, named_records
 from bao_backup.core.recovery.policies import INTERNAL_POLICIES
 from bao_backup.flows.barrier.secrets import is_below, read_folder, read_policy_value, read_value
 from bao_backup.flows.barrier.spill import Pair, Repeatable, Sorter, Spill
@@ -114,14 +114,12 @@ class EngineReader:
             self._next = next(self._waiting, None)
 
     def _take_named(self, path: bytes, value: bytes) -> None:
-        stored = path[len(self._mount.engine_folder) :].decode("utf-8", "replace")
-        prefix = next((each for each in self._named if stored.startswith(each)), None)
-        if prefix is None or "/" in stored[len(prefix) :]:  # such as transit's own key for imports
+        if (prefix := named_prefix(self._mount, path)) is None:
             return
         # Vault Enterprise wraps keys with the seal. Their names are still known, so that is no gap.
         gaps = Gaps()
         text = gaps.decrypt(self._keyrings, path, value)
-        name = api_name(self._mount, prefix, stored, text or b"")
+        name = api_name(self._mount, prefix, path, text or b"")
         if is_below(name, self._below):
             self._gaps.damaged = self._gaps.damaged or gaps.damaged
             digest = None if text is None else {"digest": hashlib.sha256(text).hexdigest()}

@@ -13,6 +13,7 @@ from bao_backup.cli.selection.secret import report_gaps
 from bao_backup.cli.selection.snapshot import Opening, opening_options
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.core.recovery.names import has_names
 from bao_backup.flows.barrier.compare import ComparedBackup, Difference, SecretSummary, compare_secrets
 from bao_backup.flows.barrier.secrets import is_below
 from bao_backup.flows.barrier.spill import Repeatable
@@ -40,7 +41,7 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
     """Show which secrets were added, removed, changed or moved from the backup OLD to NEW.
 
     OLD and NEW are files, or keys in the store. Without --values, only names and versions are printed.
-    KV engines and ACL policies are compared.
+    It compares what `secrets list` shows. Of keys, CAs, connections and roles it never prints a value.
     """
     path = path.lstrip("/")
     with opening.open_all(old, new) as opened:
@@ -48,7 +49,7 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
         differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
         now = opened[0].source.context.clock.now()
         rows = Repeatable(lambda: (_row(each, now, values=values) for each in differences))
-        known = compared or not path or _has_kv_engine(sides, path)
+        known = compared or not path or _has_engine(sides, path)
         with opened[0].reporter.aside():
             if known and output == "json":
                 print_json_list(rows)
@@ -63,8 +64,8 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
             verify_listed(each.source)
 
 
-def _has_kv_engine(sides: Sequence[ComparedBackup], path: str) -> bool:
-    """Whether the path names a KV engine, or a folder with some. These may be empty."""
+def _has_engine(sides: Sequence[ComparedBackup], path: str) -> bool:
+    """Whether the path names a compared engine, or a folder with some. These may be empty."""
     mounts = (mount for side in sides for mount in side.compared.values())
     return any(is_below(mount.full_path, path) or is_below(mount.path, path) for mount in mounts)
 
@@ -105,7 +106,7 @@ def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
 def _report_engines(old: Sequence[Mount], new: Sequence[Mount], path: str) -> None:
     """Name the engines below the path that are not compared, and say if they came, went or moved."""
     before, after = (
-        {mount.engine_folder: mount for mount in mounts if not mount.is_kv and not mount.is_built_in}
+        {mount.engine_folder: mount for mount in mounts if not has_names(mount) and not mount.is_built_in}
         for mounts in (old, new)
     )
     names = []
@@ -116,7 +117,7 @@ def _report_engines(old: Sequence[Mount], new: Sequence[Mount], path: str) -> No
             note = " (added)" if not former else " (removed)" if folder not in after else moved
             names.append(mount.full_path + note)
     if names:
-        print_message(f"not compared, because they are no KV engines: {', '.join(sorted(names))}")
+        print_message(f"not compared, because of their types: {', '.join(sorted(names))}")
 
 
 def _changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
