@@ -1,7 +1,8 @@
 """Transit keys of real servers: each restored one is used."""
 
+import json
 import time
-from base64 import b64encode
+from base64 import b64decode, b64encode
 
 import pytest
 
@@ -106,6 +107,34 @@ def test_a_disabled_engine_comes_back(site):
     assert decrypts(site, "aes", old["aes"])
 
 
+def test_another_key_of_the_same_second(site):
+    """The server's HMAC tells them apart. Without the right to ask, the plan says that it is not known."""
+    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    for name in ("anew", "other"):
+        site.ask("PUT", f"cards/keys/{name}", {"exportable": True, "allow_plaintext_backup": True})
+    same = {"aes": {"derived": True}, "ed": {"type": "ed25519"}, "mac": {"type": "hmac", "key_size": 32}}
+    for name, body in same.items():
+        site.ask("PUT", f"cards/keys/{name}", body)
+    site.ask("PUT", "cards/keys/aes/rotate")
+    site.back_up()
+    site.ask("PUT", "cards/keys/aes/rotate")
+    site.ask("PUT", "cards/keys/aes/config", {"min_encryption_version": 3})
+    other = json.loads(b64decode(site.read("cards/backup/other")["backup"]))
+    other["policy"]["keys"]["1"]["creation_time"] = site.read("cards/keys/anew")["keys"]["1"]
+    delete(site, "anew")
+    site.ask("PUT", "cards/restore/anew", {"backup": b64encode(json.dumps(other).encode()).decode()})
+
+    site.use_token(RIGHTS | {"cards/verify/*": ["update"]})
+    plan = site.restore("cards/keys/", "-r", "--dry-run", *JSON)
+    assert plan.plan["cards/keys/anew"] == "changed"
+    assert "another key of this name" in plan.notes["cards/keys/anew"]
+    assert [plan.plan[f"cards/keys/{name}"] for name in same] == ["unchanged"] * 3, plan.notes
+    assert "not known" not in plan.out
+    site.use_token(RIGHTS)
+    note = site.restore("cards/keys/", "-r", "--dry-run", *JSON).notes["cards/keys/anew"]
+    assert ("not known" in note, "update on cards/verify/anew" in note) == (True, True)
+
+
 def test_a_key_is_never_replaced(site):
     """An application makes a deleted key anew with its next call. Data of both keys stays readable."""
     site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
@@ -114,7 +143,7 @@ def test_a_key_is_never_replaced(site):
     delete(site, "lost")
     delete(site, "anew")
     created = site.read("cards/keys/rotated")["keys"]["1"]
-    time.sleep(max(0, created + 1 - time.time()))  # versions are told apart by their second
+    time.sleep(max(0, created + 1 - time.time()))  # this token can compare only their seconds
     new = encrypt(site, "anew")
     site.ask("PUT", "cards/keys/rotated/rotate")
     site.use_token(RIGHTS)

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import hmac
 from base64 import b64encode
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
@@ -28,11 +29,14 @@ _FLAGS = (
 #: The engine stores its own key for imports among the others.
 _WRAPPING = "import/"
 _BESIDE = "a key is never replaced: --into restores the backup's beside it"
+#: The text whose HMAC tells keys apart. Each version of each type has a random key for HMACs.
+_PROBE = b"bao-backup: is this the same key?"
 
 
 class _Version(msgspec.Struct):
     time: datetime
     creation_time: int
+    hmac_key: bytes | None = None
 
     @property
     def created(self) -> int:
@@ -76,7 +80,7 @@ class Keys(Part):
                 yield _item(each, policy, archive[1] if archive is not None and archive[0] == each else b"")
 
     def look(self, item: Item) -> Found:
-        """No API returns a digest of a key, so its versions are known by the second of their creation."""
+        """Compare the times of the versions, and then the newest one that both have."""
         key, ours = self._session.read(self.path(item.name)), item.settings
         if key is None:
             return Found(Presence.MISSING)
@@ -90,14 +94,32 @@ class Keys(Part):
             why = f"the server's key lacks the backup's version {ours['latest_version']}; {_BESIDE}"
         elif key.get("min_available_version", 0) > max(1, ours["min_available_version"]):
             why = f"the server has trimmed the versions below {key['min_available_version']}; {_BESIDE}"
-        elif not shared:
+        elif (same := self._verifies(item, max(shared or ours["created"], key=int, default=""))) is False:
+            why = f"the server has another key of this name; {_BESIDE}"
+        elif not (shared or same):  # a key of the type hmac never shows its versions
             why = f"the server shows none of the backup's versions, so it may be another key; {_BESIDE}"
         else:
             flags = [name for name in _FLAGS if key.get(name) != ours[name]]
-            return Found(
-                Presence.SAME, note=f"the server keeps its other {', '.join(flags)}" if flags else ""
-            )
+            notes = [f"the server keeps its other {', '.join(flags)}"] if flags else []
+            if same is None:
+                notes.append(
+                    "not known to be the same key: only its times are equal, to the second; "
+                    f"comparing it takes update on {self._engine}verify/{item.name}"
+                )
+            return Found(Presence.SAME, note="; ".join(notes))
         return Found(Presence.KEPT, note=why)
+
+    def _verifies(self, item: Item, version: str) -> bool | None:
+        """Whether the server accepts an HMAC by the backup's key. None if it does not say."""
+        if version not in item.settings["hmacs"]:
+            return None
+        path = f"{self._engine}verify/{item.name}"
+        body = {"input": b64encode(_PROBE).decode(), "hmac": item.settings["hmacs"][version]}
+        doing = f"compare {self.path(item.name)} at {self._session.address}"
+        reply = self._session.call(doing, "POST", path, body, writes=False)
+        data = reply.decode().get("data") if reply.status == 200 else None
+        valid = data.get("valid") if isinstance(data, dict) else None
+        return valid if isinstance(valid, bool) else None
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """Only the path that restores."""
@@ -123,6 +145,11 @@ def _item(name: str, policy: bytes, archive: bytes) -> Item:
         return unknown_form(name)
     settings |= {
         "created": {str(number): version.created for number, version in every.items() if number},
+        "hmacs": {
+            str(number): f"vault:v{number}:{b64encode(hmac.digest(each.hmac_key, _PROBE, 'sha256')).decode()}"
+            for number, each in every.items()
+            if each.hmac_key
+        },
         "latest_version": key.latest_version,
         "min_available_version": key.min_available_version,
         "soft_deleted": key.soft_deleted,
