@@ -184,6 +184,12 @@ def test_version_1_and_other_places(accident: Accident) -> None:
     assert "the metadata is not restored" in done.out
     assert ("one/ is KV version 1" in done.err, "not one/data/PATH" in done.err) == (True, True)
     assert accident.read("one/copy/db") == VALUE
+    consequence = "applications and policies need one/PATH, not one/data/PATH"
+    assert consequence in done.out
+    again = accident.restore("two/app/", "-r", "--into", "one/copy/", "-o", "json")
+    assert (again.plan["one/copy/db"], consequence in again.notes["one/copy/db"]) == ("unchanged", True)
+    single = accident.restore("one/app/changed", "--into", "two/other", "--dry-run", "-o", "json")
+    assert "need two/data/PATH, not two/PATH" in json.loads(single.out)["note"]
 
 
 def test_namespaces_and_another_cluster(accident: Accident, cluster_of) -> None:

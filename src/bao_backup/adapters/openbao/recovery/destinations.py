@@ -26,7 +26,7 @@ class Engine(msgspec.Struct):
 def find_destination(
     session: Session, place: Place, warn: Callable[[str], None], *, overwrite: bool
 ) -> Destination:
-    """The server's folder at this place. `warn` is told if its engine has another version than the backup's.
+    """The server's folder at this place. The plan says if its engine has another version than the backup's.
 
     Raises SecretNotWrittenError if no KV engine would get the secrets. It is the call of `kv put`.
     """
@@ -36,16 +36,21 @@ def find_destination(
     engine = found.path
     folder = place.folder.removeprefix(engine)
     version = 2 if (found.options or {}).get("version") == "2" else 1
+    mismatch = ""
     if version != place.version:
         old, new = (f"{engine}{'data/' * (each == 2)}PATH" for each in (place.version, version))
         upgrade = f"; bao kv enable-versioning {engine} upgrades it" if version == 1 else ""
-        warn(
-            f"warning: {engine} is KV version {version}, and the backup's engine is version {place.version}: "
-            f"applications and policies need {new}, not {old}{upgrade}"
+        mismatch = (
+            f"{engine} is KV version {version}, and the backup's engine is version {place.version}: "
+            f"applications and policies need {new}, not {old}"
         )
+        if place.name:
+            mismatch += upgrade
+        else:  # once for the folder, so that it is not lost in a long plan
+            warn(f"warning: {mismatch}{upgrade}")
     if version == 2:
-        return VersionedFolder(session, engine, folder, overwrite=overwrite, blind=bool(place.name))
-    return PlainFolder(session, engine, folder)
+        return VersionedFolder(session, engine, folder, mismatch, overwrite=overwrite, blind=bool(place.name))
+    return PlainFolder(session, engine, folder, mismatch)
 
 
 def find_engine(session: Session, place: Place, types: Collection[str], what: str) -> Engine:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
 from typing import Any, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
 from bao_backup.adapters.openbao.recovery.session import NO_SERVER, Session
@@ -25,14 +27,33 @@ from bao_backup.core.recovery.versioned import (
 T = TypeVar("T")
 
 
-class PlainFolder(ServerFolder):
+class _KvFolder(ServerFolder, ABC):
+    """`mismatch` says what follows if the backup's engine has another version. Each step repeats it."""
+
+    def __init__(self, session: Session, engine: str, folder: str, mismatch: str) -> None:
+        super().__init__(session, engine, folder)
+        self._mismatch = mismatch
+
+    def look(self, item: Item) -> Found:
+        """Compare it with the server's."""
+        found = self._compare(item)
+        warning = "; ".join(filter(None, (self._mismatch, found.warning)))
+        # A plan shows warnings only for writes, but applications miss an unchanged secret, too.
+        notes = (found.note, self._mismatch if found.presence is Presence.SAME else "")
+        return replace(found, warning=warning, note="; ".join(filter(None, notes)))
+
+    @abstractmethod
+    def _compare(self, item: Item) -> Found: ...
+
+
+class PlainFolder(_KvFolder):
     """A folder of KV version 1. It has neither check-and-set nor metadata."""
 
     def names(self) -> Iterator[str]:
         """The names of all secrets."""
         return self._walk(self.path(""))
 
-    def look(self, item: Item) -> Found:
+    def _compare(self, item: Item) -> Found:
         """Compare the values."""
         data = self._session.read(self.path(item.name))
         warning = "the metadata is not restored: KV version 1 has none" if item.settings else ""
@@ -53,13 +74,14 @@ class PlainFolder(ServerFolder):
         return self._session.post(self.path(item.name), item.data)
 
 
-class VersionedFolder(ServerFolder):
+class VersionedFolder(_KvFolder):
     """A folder of KV version 2. A value becomes a new version, with check-and-set.
 
     Args:
         session: the server.
         engine: the path of the engine with its namespace.
         folder: what stands before each name in the engine.
+        mismatch: see `_KvFolder`.
         overwrite: whether metadata that the server has is replaced.
         blind: write each value without comparing it, which needs no right to read it.
 
@@ -67,8 +89,10 @@ class VersionedFolder(ServerFolder):
         config: the settings of the engine, if they are known.
     """
 
-    def __init__(self, session: Session, engine: str, folder: str, *, overwrite: bool, blind: bool) -> None:
-        super().__init__(session, engine, folder)
+    def __init__(
+        self, session: Session, engine: str, folder: str, mismatch: str, *, overwrite: bool, blind: bool
+    ) -> None:
+        super().__init__(session, engine, folder, mismatch)
         self._overwrite = overwrite
         self._blind = blind
         self.config = self._read_config()
@@ -77,7 +101,7 @@ class VersionedFolder(ServerFolder):
         """The names of all secrets, also of deleted ones."""
         return self._walk(self._api("metadata", ""))
 
-    def look(self, item: Item) -> Found:
+    def _compare(self, item: Item) -> Found:
         """Compare the current version and the metadata."""
         path = self._api("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)

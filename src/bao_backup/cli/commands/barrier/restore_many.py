@@ -10,11 +10,14 @@ from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.recovery.plan import Action
 from bao_backup.flows.recovery.many import ManyRestore
 from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import print_message, write_out
+
+_MAY_WAIT = "if a backup has shrunk by the loss, retention still waits for bao-backup accept"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,6 +55,23 @@ def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOpti
             raise ConfigurationError(doing, "it was not confirmed", hint="nothing was written")
 
 
+def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
+    """Name the backups that retention waits for: a restore ends no mark.
+
+    A file tells of no marks, so it gets a general reminder, and only after the loss of `many`.
+    """
+    text = _MAY_WAIT if many else ""
+    if (selected := opened.named.selected) is not None:
+        try:
+            marked = ", ".join(each.key.rpartition("/")[2] for each in selected.backups() if each.shrunk)
+            text = marked and f"retention still waits for bao-backup accept; marked as shrunk: {marked}"
+        except StorageError as error:  # the restore itself has succeeded
+            text = f"{_MAY_WAIT}; the backups cannot be listed: {error.why}"
+    if text:
+        with opened.reporter.aside():
+            print_message(text)
+
+
 def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
     try:
         restore.check_rights()
@@ -67,10 +87,7 @@ def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
             confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
         restore.write()
         if restore.written:
-            with opened.reporter.aside():
-                print_message(
-                    "if a backup has shrunk by the loss, retention still waits for bao-backup accept"
-                )
+            remind_of_marks(opened, many=True)
         outcome = f"{restore.written:,} restored" if restore.written else "nothing to restore"
     if options.output != "json":
         with opened.reporter.aside():

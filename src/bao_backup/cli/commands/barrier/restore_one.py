@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from bao_backup.cli.commands.barrier.restore_many import RestoreOptions, confirm
+from bao_backup.cli.commands.barrier.restore_many import RestoreOptions, confirm, remind_of_marks
 from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.barrier.kv import Secret
 from bao_backup.core.errors.base import printable
@@ -21,11 +21,14 @@ def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptio
         for warning in restore.warnings:
             print_message(f"warning: {warning}")
     fields = {"path": restore.path, "server": options.server, "existed": restore.existed}
+    if restore.warnings:
+        fields["note"] = restore.steps[0].note
     if options.dry_run:
         text, fields = "nothing is written: this is a dry run", fields | {"dryRun": True}
     else:
         confirm(opened, restore.path, "Write it?", options)
         restore.write()
+        remind_of_marks(opened, many=False)
         text = f"{restore.path} is restored"
     with opened.reporter.aside():
         print_result(options.output, text, fields)
