@@ -44,6 +44,7 @@ The token needs these permissions; list only with --recursive:
                  .../cel/role/NAME      read, update, list, if it had any
   transit        ENGINE/keys/NAME       read, list
                  ENGINE/restore/NAME    update
+                 ENGINE/verify/NAME     update, optional: to compare keys
                  ENGINE/config/keys, ENGINE/cache-config: read, update
   SSH            ENGINE/config/*        read, update
                  ENGINE/roles/NAME      read, update, list
