@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import cache
 
+import msgspec
 from tests.core.snapshot.archives import prove
 from tests.flows.runs import run_to
 
@@ -116,6 +117,7 @@ class Site:
         bao: Bao | None = None,
         retry: RetryPolicy = QUICK,
         known_backup: str = "",
+        recipients: tuple[str, ...] = (),
     ) -> BackupFlow:
         """A run that has not begun."""
         self.faulty = FaultyStore(store or self.store, store_faults)
@@ -128,6 +130,7 @@ class Site:
             verify=verify,
             earlier=known_backup,
         )
+        order = msgspec.structs.replace(order, target=order.target.encrypting_to(recipients))
         return BackupFlow(
             order,
             bao=self.bao,

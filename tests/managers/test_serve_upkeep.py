@@ -6,6 +6,7 @@ import os
 
 import pytest
 from tests.harness import build
+from tests.harness.age import person
 from tests.managers.serving import ask, serving
 from tests.managers.site import Site
 
@@ -54,6 +55,23 @@ def test_backups_are_restored(site: Site) -> None:
         assert manager.metrics()["openbao_backup_drill_success"] == 1
         assert "recovered in " in manager.get("/")[1]
         assert any(".drilled-" in name for name in site.files())
+        assert manager.end() == 0
+
+
+def test_encrypted_backups_are_restored(site: Site) -> None:
+    """The manager names the key with its suffix, and only the drill needs the identity."""
+    (site.secrets / "decrypts").mkdir()
+    owner = person(site.secrets / "decrypts" / "identity.txt")
+    drills = {"everySuccessfulBackups": 1, "server": {"binary": str(build.binary("bao-2.7.2"))}}
+    document = site.document(restoreTest=drills | {"identitySecretRef": {"name": "decrypts"}})
+    document["spec"]["backup"]["target"]["encryption"] = {"recipients": [owner.recipient]}
+    site.configure(document)
+    with serving(site) as manager:
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        site.until("the drill", lambda: verdict(site, "RestoreProven") == "True")
+        key = site.status().last_successful_backup.key
+        assert key.endswith(".snap.age")
+        assert all(name.startswith(key) for name in site.files())
         assert manager.end() == 0
 
 

@@ -429,3 +429,48 @@ def test_a_program_encrypts_and_decrypts(world, server, anna):
         api.open_catalogue(url, "prod").download("latest", world.folder / "got")
     got = api.open_catalogue(url, "prod", identities=[anna.identity]).download("latest", world.folder / "got")
     assert got.sha256 == made.sha256
+
+
+def test_a_restore_by_url_guesses_no_recipients(command, world, server, anna, ben):
+    """Neither plaintext nor a safety backup that only somebody else can open: the server is not changed."""
+    plain = take(command)
+    encrypt_to(world, anna)
+    key = take(command)
+    receipt = world.target / f"{key}.json"
+    receipt.write_text(receipt.read_text().replace(anna.recipient, ben.recipient))
+    login = ("--token-file", str(world.folder / "secrets/token/token"))
+    restore = (
+        "restore",
+        "--target",
+        world.target.as_uri(),
+        "--to",
+        server.address,
+        *login,
+        "--yes",
+        *anna.option,
+    )
+    before = world.files()
+    for each in (plain, key):
+        assert "SafetyBackupFailed" in command(*restore, "--key", each, config=None).complaint
+    assert world.files() == before
+    assert command(*restore, "--key", plain, "--encrypt-to", anna.recipient, config=None).code == 0
+    assert {each.partition(".")[2] for each in world.files() - before} == {"snap.age", "snap.age.json"}
+
+
+def test_history_and_reseal(command, world, anna):
+    """A break-glass copy of an encrypted backup is encrypted, too."""
+    world.add(0, body=GENUINE.read_bytes())
+    there = off_site(world, anna)
+    assert command("copy").code == 0
+    (world.folder / "keys").write_text(
+        json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
+    )
+    opening = (*there, "--unseal-keys", "keys", *anna.option)
+    assert command("secrets", "history", "sys/policies/acl/default", *opening).code == 0
+    (world.folder / "glass").mkdir()
+    into = ("--into", (world.folder / "glass").as_uri(), "--shares", "1", "--threshold", "1")
+    answer = command("reseal", "latest", *opening, *into)
+    assert answer.code == 0, answer.err
+    (copy,) = (world.folder / "glass").rglob("*.snap.age")
+    assert age("-d", "-i", anna.identity, copy).startswith(b"\x1f\x8b")
+    assert command("verify", "--all", "--target", into[1], config=None).code == 0

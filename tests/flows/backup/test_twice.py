@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator
+from hashlib import sha256
 
+import pyrage
 import pytest
 from tests.flows.site import EARLIER, KEY, Site, snapshot
 
@@ -17,6 +19,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.backup.run import CompletedBackup
 from bao_backup.flows.backup.stored_backup import RECEIPT_ATTEMPTS
+from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.testing.server import MemoryBao
 from bao_backup.testing.store import Fault, FaultyStore
 
@@ -163,15 +166,8 @@ def test_warnings_are_told_also_when_another_start_was_faster() -> None:
 POINTS = [("before", "put"), ("after", "put"), ("after", "head"), ("before", "create"), ("after", "create")]
 
 
-@pytest.mark.parametrize("first", POINTS, ids=" ".join)
-@pytest.mark.parametrize("second", [*POINTS, ("at", "its end")], ids=" ".join)
-@pytest.mark.parametrize("verify", VerifyLevel)
-def test_two_starts_at_once(first: tuple[str, str], second: tuple[str, str], verify: VerifyLevel) -> None:
-    """One run stops at a point until the other reaches another: the result is one complete backup.
-
-    At least one reports success, its report is correct, and neither deleted the other's objects.
-    """
-    site = Site()
+def overlapping(site: Site, first: tuple[str, str], second: tuple[str, str], **settings) -> dict:
+    """How two starts end, if one stops at a point until the other reaches another."""
     halted, go_on = threading.Event(), threading.Event()
     ends: dict[str, CompletedBackup | BaoBackupError] = {}
 
@@ -188,7 +184,7 @@ def test_two_starts_at_once(first: tuple[str, str], second: tuple[str, str], ver
         own = Site()
         own.store, own.archive = site.store, archive
         try:
-            ends[name] = own.flow(store=Gated(own, hook), verify=verify).take()
+            ends[name] = own.flow(store=Gated(own, hook), **settings).take()
         except BaoBackupError as error:
             ends[name] = error
 
@@ -199,7 +195,31 @@ def test_two_starts_at_once(first: tuple[str, str], second: tuple[str, str], ver
     go_on.set()
     slow.join(10)
     assert not slow.is_alive()
+    return ends
 
+
+@pytest.mark.parametrize("first", POINTS, ids=" ".join)
+@pytest.mark.parametrize("second", [*POINTS, ("at", "its end")], ids=" ".join)
+def test_two_starts_that_encrypt(first: tuple[str, str], second: tuple[str, str]) -> None:
+    """Neither can read what the other stored. The receipt that stays is that of the object that stays."""
+    site, identity = Site(), pyrage.x25519.Identity.generate()
+    ends = overlapping(site, first, second, recipients=(str(identity.to_public()),))
+    receipt, body = read_receipt(site.store, f"{KEY}.age"), site.body(f"{KEY}.age")
+    assert sha256(body).hexdigest() == receipt.sha256
+    assert sha256(pyrage.decrypt(body, [identity])).hexdigest() == receipt.plain.sha256
+    assert any(isinstance(end, CompletedBackup) and end.receipt == receipt for end in ends.values())
+
+
+@pytest.mark.parametrize("first", POINTS, ids=" ".join)
+@pytest.mark.parametrize("second", [*POINTS, ("at", "its end")], ids=" ".join)
+@pytest.mark.parametrize("verify", VerifyLevel)
+def test_two_starts_at_once(first: tuple[str, str], second: tuple[str, str], verify: VerifyLevel) -> None:
+    """One run stops at a point until the other reaches another: the result is one complete backup.
+
+    At least one reports success, its report is correct, and neither deleted the other's objects.
+    """
+    site = Site()
+    ends = overlapping(site, first, second, verify=verify)
     site.check()
     assert site.proven() == {EARLIER, KEY}
     good = [end for end in ends.values() if isinstance(end, CompletedBackup)]

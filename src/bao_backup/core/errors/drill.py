@@ -6,6 +6,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.verification import (
     ArchiveError,
     ArchiveTruncatedError,
+    DecryptedDiffersError,
     StoredDiffersError,
     VerificationError,
 )
@@ -59,5 +60,12 @@ class DrillFailedError(VerificationError):
 
 #: The reasons that are evidence against a stored backup.
 DAMAGE = frozenset(
-    each.reason for each in (ArchiveError, ArchiveTruncatedError, StoredDiffersError, DrillFailedError)
+    each.reason
+    for each in (
+        ArchiveError,
+        ArchiveTruncatedError,
+        StoredDiffersError,
+        DecryptedDiffersError,
+        DrillFailedError,
+    )
 )

@@ -13,7 +13,7 @@ from bao_backup.core.text import count_in_words
 from bao_backup.flows.catalog.reading import read_chunks
 from bao_backup.flows.catalog.source import open_source
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import decrypt, encrypt
+from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.ports import Store
 
 _ON_CHANGE = (
@@ -65,9 +65,7 @@ def judge_identities(
 
 
 def _try_recipients(recipients: Sequence[str], context: RunContext) -> None:
-    try:
-        list(decrypt(encrypt([b"probe"], recipients), context.identities, "a probe"))
-    except IdentityError:
+    if not can_decrypt(context.identities, recipients):
         why = f"no given identity belongs to a recipient of the target: {', '.join(recipients)}"
         hint = "give a recipient's private key, or add this one's public key to the recipients"
-        raise IdentityError("decrypt new backups", why, hint=hint) from None
+        raise IdentityError("decrypt new backups", why, hint=hint)

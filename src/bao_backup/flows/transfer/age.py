@@ -121,6 +121,14 @@ def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) ->
     return _pumped(lambda pipe: pyrage.decrypt_io(pipe, pipe, list(identities)), bounded(), failed)
 
 
+def can_decrypt(identities: Sequence[object], recipients: Sequence[str]) -> bool:
+    """Whether one of the identities belongs to one of the recipients."""
+    try:
+        return b"".join(decrypt(encrypt([b"probe"], recipients), identities, "a probe")) == b"probe"
+    except ConfigurationError:  # also without recipients, or with an invalid one
+        return False
+
+
 class _Pipe:
     """The file that the library reads and writes in its thread. Output leaves when input is used up."""
 
