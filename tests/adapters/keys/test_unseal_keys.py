@@ -43,7 +43,7 @@ KEPT = {
     "long title": f"ProductionClusterUnsealKeys\nhttps://wiki.example/teams/platform/openbao/keys\n{A}\n{B}\n{C}",
     "table": f"holder,key\nAnna,{A}\nBen,{B}\nCleo,{C}",
     "holders above": f"AnnaMcDonaldSmith\n{A}\nben@example.com\n{B}\nJos\u00e9\n{C}",
-    "holders after labels": f"Key 1: Anna\n{A}\nKey 2: Ben\n\n{B}\nKey 3: Cleo Doe\n{C}",
+    "holders after labels": f"Key 1: Anna\n{A}\nKey 2: (Ben)\n\n{B}\nKey 3: Cleo Doe\n{C}",
     "commas": f"{A},{B}, {C}",
     "hex in groups": "\n".join(key.hex(" ", 3) for key in KEYS),
     "decrypted in a loop": "".join(HEX),

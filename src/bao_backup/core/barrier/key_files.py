@@ -235,7 +235,7 @@ def _promises_key(lines: list[str], index: int, name: str) -> bool:
     if label and (value := line[label.end() :].strip()):
         # "Key 1: Anna" above a key names its holder.
         below = next(filter(None, lines[index + 1 : index + 3]), "")
-        return not (value[0].isalpha() and not resembles_key(value) and decode_key_text(below))
+        return not (value.lstrip("(")[:1].isalpha() and not resembles_key(value) and decode_key_text(below))
     if name or not line:
         return False
     if index == 0 and not any(lines[1:]):  # no title: nothing follows it
