@@ -14,7 +14,7 @@ from bao_backup.executor.item_restore import ItemRequest
 
 #: The modules that choose, plan and write items.
 WORK = re.compile(
-    r"bao_backup\.(adapters\.openbao\.recovery|flows\.recovery|core\.recovery\.(?!history|plan))"
+    r"bao_backup\.(adapters\.openbao\.recovery|flows\.recovery|core\.recovery\.(?!history|names|plan))"
 )
 
 

@@ -73,7 +73,7 @@ def test_each_kind_comes_back_as_it_was_written(kind: AttestationKind, predicate
     key = attest(store, kind, KEY, DIGEST, predicate)
     name = AttestationName(KEY, kind, SLOT)
     assert key == attestation_key(*name)
-    assert read_statement(store, name, type(predicate)) == (DIGEST, predicate, ())
+    assert read_statement(store, name, type(predicate)) == (DIGEST, predicate, (), False)
     assert attest(store, kind, KEY, DIGEST, predicate) == key, "a repeated call finds its own statement"
 
 
