@@ -17,7 +17,8 @@ from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import Found, Presence
 
-PLAIN, VERSIONED = PlainFolder, partial(VersionedFolder, overwrite=False, blind=True)
+PLAIN = partial(PlainFolder, mismatch="")
+VERSIONED = partial(VersionedFolder, mismatch="", overwrite=False, blind=True)
 VALUE = "a-secret-value"
 ITEM = Item("db", {"password": VALUE})
 FOUND = Found(Presence.DIFFERENT, {"version": 1, "value": True, "changes": [], "metadataVersion": 0})
