@@ -436,6 +436,7 @@ spec:
   - name: secrets
     expression: '[variables.run.?tokenSecretRef.?name.orValue(''''), variables.run.?auth.?secretRef.?name.orValue(''''),
       variables.connection.?clientCertSecretRef.?name.orValue(''''), variables.run.?restoreTest.?unseal.?secretRef.?name.orValue(''''),
+      variables.run.?restoreTest.?identitySecretRef.?name.orValue(''''), variables.run.?identitySecretRef.?name.orValue(''''),
       variables.run.?signing.?secretRef.?name.orValue(''''), variables.run.?prune.?credentialsSecretRef.?name.orValue(''''),
       variables.connection.?caSecretRef.?key.orValue(''ca.crt'') == ''ca.crt'' ? '''' : variables.connection.?caSecretRef.?name.orValue('''')]
       + variables.targets.map(each, each.?credentialsSecretRef.?name.orValue('''')) + variables.secondaries.map(each,
