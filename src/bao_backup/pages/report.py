@@ -11,6 +11,7 @@ from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.report import REPORTED_KINDS, Report
 from bao_backup.core.catalog.report_text import LIMITS, cells, finding_in_words, further_tables, summary
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.health.verdict import verdict_of
 from bao_backup.core.text import time_in_words
 from bao_backup.pages.charts import share
@@ -28,11 +29,14 @@ class _Mark(NamedTuple):
 
 
 def format_page(
-    report: Report, document: OpenBaoCluster | None, others: Mapping[str, Report | str] | None = None
+    report: Report,
+    document: OpenBaoCluster | None,
+    others: Mapping[str, Report | str] | None = None,
+    target: str = PRIMARY,
 ) -> str:
     """The report as HTML. The objectives are those of the document.
 
-    `others` has the report of each secondary target, or why there is none.
+    `report` is that of `target`. `others` has the report of each other target, or why there is none.
     """
     checks = report.checks
     known = [each for each in (*report.backups, *report.deleted) if not each.unknown]
@@ -43,6 +47,8 @@ def format_page(
     return render(
         "report.html",
         report=report,
+        target=target,
+        of_primary=target == PRIMARY,
         verdict=verdict_of(report, document),
         lanes=lanes,
         gap=point and [share(report.since, each, report.until) for each in (point.start, point.end)],

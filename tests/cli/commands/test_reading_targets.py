@@ -181,6 +181,21 @@ def test_the_page_of_the_report_has_every_target(command, world, targets):
     assert (answer.code, "Not known" in of_far, str(far.target) in of_far) == (5, True, True)
 
 
+def test_the_page_of_the_report_needs_no_primary(command, world, targets):
+    """It gives no verdict then. Without any target, there is no page."""
+    near, far = targets()
+    own = near.add(1)
+    shutil.rmtree(world.target)
+    answer = command("report", "-o", "html", "--since", "2000-01-01")
+    top, of_near, primary, _ = answer.out.split("<h2>Measured in the target ")
+    assert (answer.code, "verdict unknown" in top, own in of_near) == (5, True, True)
+    assert (primary.startswith("primary"), "Not known" in primary) == (True, True)
+    for each in (near, far):
+        shutil.rmtree(each.target)
+    answer = command("report", "-o", "html")
+    assert (answer.code, answer.out) == (5, "")
+
+
 def test_find_out_reads_each_backup_where_it_is(command, world, server, targets):
     """The backup is in one target, and the safety backup in another."""
     site = RestoreWorld(world, server, command)

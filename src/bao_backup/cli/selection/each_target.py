@@ -35,7 +35,7 @@ def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[C
     def decorate(command: Command) -> Command:
         @functools.wraps(command)
         def run(*arguments: Any, source: ClusterSelection, **options: Any) -> Any:
-            names = _secondary_names(source, lambda there: applies(options, there))
+            names = secondary_names(source, lambda there: applies(options, there))
             once = functools.partial(command, *arguments)
             return _run_each(once, source, options, names) if names else once(source=source, **options)
 
@@ -44,7 +44,10 @@ def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[C
     return decorate
 
 
-def _secondary_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool]) -> list[str]:
+def secondary_names(
+    source: ClusterSelection, applies: Callable[[BackupSpec], bool] = lambda _there: True
+) -> list[str]:
+    """The secondary targets that a command covers: none if its options pick one target."""
     config = source.config
     if config is None or source.target is not None or source.target_name:
         return []

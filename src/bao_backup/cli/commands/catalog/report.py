@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -9,8 +10,8 @@ from datetime import UTC, datetime
 import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
-from bao_backup.cli.selection.each_target import each_target
-from bao_backup.cli.selection.target import SelectedBackups, select_backups
+from bao_backup.cli.selection.each_target import each_target, secondary_names
+from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.report import Report
 from bao_backup.core.catalog.report_text import (
     COLUMNS,
@@ -21,6 +22,7 @@ from bao_backup.core.catalog.report_text import (
     summary,
 )
 from bao_backup.core.catalog.selection import parse_moment
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.catalog.report import ReportFlow
@@ -70,32 +72,41 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     begin = parse_moment(since, now)
     if begin >= now:
         raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
-    selected = select_backups(source, tiers=True)
 
-    def report_of(there: SelectedBackups) -> Report:
-        return ReportFlow(there.store, there.trusted, begin, now).make(there.prefix, there.backups())
+    def report_of(there: ClusterSelection) -> Report:
+        selected = select_backups(there, tiers=True)
+        return ReportFlow(selected.store, selected.trusted, begin, now).make(
+            selected.prefix, selected.backups()
+        )
 
-    report, code = report_of(selected), 0
-    if output == "json":
-        print_json(report)
-    elif output == "html":
-        from bao_backup.pages.report import format_page
+    if output == "html":
+        return _print_page(source, report_of)
+    (print_json if output == "json" else _print)(report_of(source))
+    return 0
 
-        others: dict[str, Report | str] = {}
-        for each in selected.spec.secondary_targets if selected.spec else ():
-            try:
-                others[each.name] = report_of(
-                    select_backups(replace(source, target_name=each.name), tiers=True)
-                )
-            except InterruptedRunError:
+
+def _print_page(source: ClusterSelection, report_of: Callable[[ClusterSelection], Report]) -> int:
+    """One page for all targets. It begins with the first that answers, and names those that do not."""
+    from bao_backup.pages.report import format_page
+
+    names = secondary_names(source)
+    reports: dict[str, Report | str] = {}
+    code = 0
+    for name in (PRIMARY, *names):
+        try:
+            reports[name] = report_of(replace(source, target_name=name) if names else source)
+        except BaoBackupError as error:
+            if not names or isinstance(error, InterruptedRunError):
                 raise
-            except BaoBackupError as error:
-                others[each.name], code = error.message, print_error(error, verbose=False)
-        config = source.config if source.target is None else None
-        with open_document(config, source.cluster) if config else nullcontext() as document:
-            write_out(format_page(report, document, others))
-    else:
-        _print(report)
+            failure = print_error(error, verbose=False)
+            reports[name], code = error.message, code or failure
+    for name, report in reports.items():
+        if isinstance(report, Report):
+            others = {other: each for other, each in reports.items() if other != name}
+            config = source.config if source.target is None else None
+            with open_document(config, source.cluster) if config else nullcontext() as document:
+                write_out(format_page(report, document, others, name))
+            break
     return code
 
 
