@@ -195,3 +195,20 @@ def test_no_address(tmp_path: Path) -> None:
     """At least one address is needed."""
     with pytest.raises(ConfigurationError, match="none"):
         HttpBao(settings_for(folder=tmp_path))
+
+
+def test_a_node_that_hangs_behind_a_balancer(tmp_path):
+    """It uses up the time of the search, which then cannot tell that the address is wrong."""
+    states, ended = [429], threading.Event()
+
+    def answer(request):
+        if request.target != HEALTH:
+            return HttpResponse(200, '{"leader_address": "http://127.0.0.1:1"}')
+        if not states:
+            ended.wait(60)
+        return HttpResponse(states.pop() if states else 503, '{"sealed": false}')
+
+    with HttpServer(answer) as server, pytest.raises(LeaderError) as caught, contextlib.ExitStack() as stack:  # noqa: PT012
+        stack.callback(ended.set)
+        HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.5)).find_leader()
+    assert caught.value.reason == "NoLeader"

@@ -91,8 +91,11 @@ class _Search:
         best = answer = self._probe(address, details_of=self._details_of)
         attempts = 1
         while answer.leader is None and attempts < self._attempts(best, address):
-            if self._found.is_set() or time.monotonic() > self._end:
+            if self._found.is_set():
                 break
+            if time.monotonic() > self._end:
+                # A node that hangs used up the time, so the leader may be behind this address after all.
+                return best if answer.state is NodeState.STANDBY else answer
             # One request for each standby from now on: with two, round robin may skip the leader every time.
             known = {NodeState.STANDBY} if best.state is NodeState.STANDBY else set()
             answer = self._probe(address, details_of=self._details_of - known)
