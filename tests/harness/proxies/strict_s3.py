@@ -33,6 +33,8 @@ class StrictS3(FaultyProxy):
         self._names: set[str] = set()
         #: What was refused, by the code.
         self.refused: list[str] = []
+        #: The objects of those requests.
+        self.refused_paths: set[str] = set()
 
     def refuse(self, call: Call, path: str, headers: Mapping[str, str]) -> CallFault | None:
         """The answer to a request that Amazon would not take."""
@@ -40,6 +42,7 @@ class StrictS3(FaultyProxy):
         fault = self._scope(given) or self._checksum(call, path, given) or self._reuse(call, path, given)
         if fault is not None:
             self.refused.append(fault.code)
+            self.refused_paths.add(urlsplit(path).path)
         return fault
 
     def _scope(self, headers: Mapping[str, str]) -> CallFault | None:

@@ -96,12 +96,12 @@ def test_a_bucket_that_locks_by_itself(locking: Minio, first: str) -> None:
             assert read(store, f"{key}.first") == b"".join(blocks(7))
         else:
             with pytest.raises(StorageError) as raised:
-                store.put(key, blocks(12))
+                store.put(f"{key}.first", blocks(12))
             assert raised.value.restartable
-        refused = list(front.refused)
         store.put(key, blocks(12))
         store.create(f"{key}.json", b"{}")
-        assert refused and front.refused == refused  # noqa: PT018
+        # By name, since another part of the first upload may be refused late.
+        assert front.refused_paths == {f"/locking/{key}.first"}
         assert read(store, key) == b"".join(blocks(12))
 
 
