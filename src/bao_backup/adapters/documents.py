@@ -91,6 +91,9 @@ def document_files(path: Path) -> list[Path]:
             return sorted(p for p in found if p.is_file())
     except OSError as error:
         raise ConfigurationError(f"read the folder {path}", error.strerror or "unreadable") from error
+    if path.is_fifo():
+        hint = "name a file or a folder; a single command reads its standard input with --config -"
+        raise ConfigurationError(f"read {path}", "it is a pipe, which can be read only once", hint=hint)
     if not path.is_file():
         hint = "correct --config, or write a first document: bao-backup init"
         raise ConfigurationError(f"read {path}", "there is no such file or folder", hint=hint)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -171,3 +172,10 @@ def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -
 def test_a_manager_reads_no_standard_input(command: Command) -> None:
     """It says why, and does not look for a file of that name."""
     assert "standard input cannot change" in command("serve", config=Path("-")).complaint
+
+
+def test_a_named_pipe_is_not_called_missing(command, world):
+    """Such as that of `--config <(...)`."""
+    os.mkfifo(pipe := world.folder / "pipe")
+    answer = command("list", config=pipe)
+    assert (answer.code, "--config -" in answer.err, "no such file" in answer.err) == (1, True, False)
