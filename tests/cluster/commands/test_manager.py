@@ -177,11 +177,18 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
     site.create(document)
     admin = site.plane.authority.issue(name, (), group="system:masters")
     config = write(site.folder / "own", site.plane.url, site.plane.ca_file, admin, site.namespace)
+
+    def judged():
+        answer = command("health", "--kubernetes", "--cluster", name, "--output", "json", kubeconfig=config)
+        return [(each["namespace"], each["name"]) for each in json.loads(answer.out).get("clusters", ())]
+
     answer = command("trigger", name, "--kubernetes", kubeconfig=config)
     asked = site.cluster(name)["metadata"]["annotations"][TRIGGER]
     assert (answer.code, answer.err, answer.out.split()[0]) == (0, "", asked)
+    assert judged() == [(name, name)]
     site.create(document | {"metadata": {"name": name, "namespace": "default"}})
     try:
+        assert judged() == [("default", name)]
         answer = command("trigger", name, "--kubernetes", kubeconfig=config)
         assert (answer.code, f"means default/{name}; write {name}/{name}" in answer.err) == (0, True)
         assert TRIGGER in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -19,7 +20,7 @@ from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
 from bao_backup.cli.commands.manager.health_targets import ask_all_targets
 from bao_backup.cli.program import as_our_error
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.manager import ManagerSelection, manager_options, state_option
+from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.target import select_every_cluster
 from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.catalog.backups import StoredBackup
@@ -27,6 +28,7 @@ from bao_backup.core.catalog.unmanaged import retirement_hint
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding, Severity, worst_of
+from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.target import target_findings
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import age_in_words, count_in_words
@@ -178,6 +180,8 @@ def _ask(
             "a target needs --max-age, such as 26h",
         )
         fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
+        if manager is not None:
+            source = _in_context(source, manager, fleet)
         # Another team's removed cluster is not this check's concern.
         of_manager = tuple(
             each
@@ -195,6 +199,15 @@ def _ask(
             if _is_asked(each.place, source, namespaces)
         ]
     return of_manager, clusters
+
+
+def _in_context(source: ClusterSelection, manager: ManagerSelection, fleet: Fleet) -> ClusterSelection:
+    """A name alone is one of the context's namespace, unless `default` has or just had such a cluster."""
+    known = {each.place for each in fleet.clusters} | {each.subject for each in fleet.findings}
+    if not source.cluster or "/" in source.cluster or f"default/{source.cluster}" in known:
+        return source
+    namespace = load("bao_backup.cli.commands.manager.on_kubernetes").namespace_of_context(manager)
+    return dataclasses.replace(source, cluster=f"{namespace or 'default'}/{source.cluster}")
 
 
 def _is_asked(place: str, source: ClusterSelection, namespaces: Sequence[str]) -> bool:

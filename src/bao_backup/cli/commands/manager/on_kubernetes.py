@@ -62,6 +62,11 @@ def clusters(manager: ManagerSelection, namespaces: Sequence[str]) -> list[Cache
     return with_api(manager, ask)
 
 
+def namespace_of_context(manager: ManagerSelection) -> str:
+    """The namespace that kubectl would use. Empty if none is set."""
+    return context_namespace(asyncio.run(connect(manager.kubeconfig, manager.context)))
+
+
 def restores(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedRestore]:
     """The restores of these namespaces, or of all, the oldest first. Empty without the right to list them."""
 
