@@ -44,6 +44,44 @@ def test_a_standby_that_is_denied_the_lease(monkeypatch):
     asyncio.run(whole())
 
 
+def test_a_restart_that_takes_two_minutes(monkeypatch):
+    """Neither the outage nor the denial after it is a finding. An outage that goes on is one."""
+    site, clock, log = Site(), HandClock(), io.StringIO()
+    monkeypatch.setattr(operator, "SEE_EVERY", 0.01)
+    monkeypatch.setattr(operator, "SystemClock", lambda: clock)
+
+    async def whole():
+        manager = operator.KubernetesManager(
+            Configuration(), namespaces=(), options=site.options, lease=None, log=LineLog("text", stream=log)
+        )
+
+        async def findings_after(seconds, code):
+            """Each new answer is logged in the step that judges it."""
+            clock.advance(seconds)
+            message = f"{code} after {seconds} s"
+
+            async def fail(_):
+                return code, failure(code, message=message)
+
+            site.server.befall = fail
+            await until(lambda: message in log.getvalue())
+            return [each.code for each in manager.health.own_findings()]
+
+        async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
+            waiting = asyncio.create_task(
+                manager._acquire(Lease(api, "a", "b", "c", clock, retry_every=0.01))
+            )
+            assert await findings_after(0, 503) == []
+            assert await findings_after(120, 503) == []
+            assert await findings_after(0, 403) == []
+            assert await findings_after(60, 503) == ["WritesRefused"]
+            site.well()
+            await waiting
+            assert manager.health.own_findings() == ()
+
+    asyncio.run(whole())
+
+
 def test_a_leader_that_is_denied_one_namespace():
     """Until the denial has lasted, nobody knows whether that namespace has clusters."""
     site, clock = Site(), HandClock()

@@ -6,6 +6,7 @@ import asyncio
 import signal
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractContextManager, AsyncExitStack, nullcontext
+from datetime import timedelta
 from typing import Any
 
 from kubernetes_asyncio.client import Configuration
@@ -27,6 +28,8 @@ from bao_backup.managers.metrics import ClusterFigures
 ALIVE_WITHIN = 30.0
 #: How often to report why this replica does not have the Lease, in seconds.
 SEE_EVERY = 1.0
+#: An API server that is away for a shorter time is restarting: a replica that waits for the Lease is quiet.
+LONGEST_RESTART = timedelta(minutes=3)
 
 
 class LeaseNames(Value, frozen=True, kw_only=True):
@@ -172,7 +175,7 @@ class KubernetesManager:
             await lease.release()
 
     async def _acquire(self, lease: Lease) -> None:
-        reported, refused_since = "", None
+        reported, failing_since, refused_since = "", None, None
         waiting = asyncio.ensure_future(lease.acquire())
         try:
             while not waiting.done():
@@ -183,11 +186,13 @@ class KubernetesManager:
                 reported = trouble.message if trouble is not None else ""
                 now, findings = self._clock.now(), []
                 if trouble is None:
-                    refused_since = None
+                    failing_since = refused_since = None
                 else:
-                    refused_since = refused_since or now
-                    if lasts(trouble, refused_since, now):
-                        findings.append(writes_refused(refused_since, trouble))
+                    failing_since = failing_since or now
+                    refused_since = None if trouble.transient else refused_since or now
+                    refused = refused_since is not None and lasts(trouble, refused_since, now)
+                    if refused or now - failing_since >= LONGEST_RESTART:
+                        findings.append(writes_refused(failing_since, trouble))
                 self.health.report("lease", findings)
             waiting.result()
         finally:
