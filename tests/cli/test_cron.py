@@ -44,6 +44,36 @@ def test_silent_prints_a_failure_and_its_end_is_told(command, world, hook):
     assert hook.told() == [(state, "VerifyFailed", "default/prod") for state in ("firing", "resolved")]
 
 
+@pytest.mark.parametrize("word", ["latest", "oldest"])
+def test_passing_a_damaged_backup_over_is_no_all_clear(command, world, hook, word):
+    """The next run reads another backup, and succeeds. A run for one key says nothing of the others."""
+    first, second = world.add(0), world.add(1)
+    bad, good = (second, first) if word == "latest" else (first, second)
+    flip(world.target / bad, -20)
+    line = ("verify", word, "--notify", hook.address)
+    assert [command(*line).code, command(*line).code] == [6, 0]
+    assert command("verify", good, "--notify", hook.address).code == 0
+    assert [state for state, _, _ in hook.told()] == ["firing", "firing"]
+    remedy = json.loads(hook.accepted[1].body)["data"]["findings"][0]["remedy"]
+    assert command(*remedy.rpartition("bao-backup ")[2].split(), "--yes").code == 0
+    assert command(*line).code == 0
+    assert [state for state, _, _ in hook.told()] == ["firing", "firing", "resolved"]
+
+
+@pytest.mark.usefixtures("server")
+def test_a_good_secondary_is_no_all_clear_for_the_primary(command, world, hook):
+    """Also when the selection has moved on from the damaged backup."""
+    key = world.add(0)
+    (second := world.folder / "second").mkdir()
+    target = {"provider": "file", "path": str(second)}
+    world.configure(world.document(secondaryTargets=[{"name": "second", "target": target}]))
+    assert command("backup").code == 0
+    flip(world.target / key, -20)
+    line = ("verify", "--all", "--notify", hook.address)
+    assert [command(*line).code, command(*line, "--since", "24h").code] == [6, 0]
+    assert hook.told() == 2 * [("firing", "VerifyFailed", "default/prod")]
+
+
 @pytest.mark.parametrize("line", ["backup", "verify latest", "scrub", "prune", "drill", "copy"])
 def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, line):
     """And to the receiver that it chose."""

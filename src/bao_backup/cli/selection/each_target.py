@@ -78,6 +78,8 @@ def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any
                 announce(failed(error, started=started, finished=datetime.now(UTC)))
                 printed[:] = printed or [{"reason": error.reason, "message": error.message}]
         answers[name] = msgspec.json.decode(msgspec.json.encode(printed[0])) if printed else {}
+        if not first_code and (result := announced_result()) and result.exit_code:
+            first_result = result  # `verify` tells of damage that it passed over, and exits with 0
         if code and not first_code:
             first_code, first_result = code, announced_result()
             options = options | ({"result": None} if "result" in options else {})

@@ -13,6 +13,7 @@ from bao_backup.core.run.result import failed
 from bao_backup.core.text import count_in_words
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts, result_of_verdicts
+from bao_backup.flows.catalog.scrub import still_damaged
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
 from bao_backup.flows.run_context import RunContext
 
@@ -24,6 +25,8 @@ class VerifyRequest(NamedTuple):
     backups: Sequence[StoredBackup]
     #: With any, encrypted backups are decrypted, too.
     identities: tuple[object, ...] = ()
+    #: The keys of damaged backups that the choice passed over.
+    passed_over: Sequence[str] = ()
 
 
 class Verified(NamedTuple):
@@ -31,6 +34,7 @@ class Verified(NamedTuple):
 
     verdicts: list[VerifiedBackup]
     error: InterruptedRunError | None
+    passed_over: Sequence[str]
 
 
 def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
@@ -48,14 +52,18 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
 
 def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> Verified:
     """Read the backups."""
-    return Verified(*collect_verdicts(flow.verify_all(request.backups)))
+    return Verified(*collect_verdicts(flow.verify_all(request.backups)), request.passed_over)
 
 
 def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
-    """The result for receivers. A backup that failed matters more than an early end."""
+    """The result for receivers. A backup that failed matters more than an early end.
+
+    So does a damaged one that was passed over: reading another backup does not show that it is repaired.
+    """
     message = f"{count_in_words(len(done.verdicts), 'backup')} read"
+    verdicts = (*done.verdicts, *map(still_damaged, done.passed_over))
     result = result_of_verdicts(
-        done.verdicts, reason="Verified", message=message, started=started, finished=finished
+        verdicts, reason="Verified", message=message, started=started, finished=finished
     )
     if done.error is not None and result.succeeded:
         return failed(done.error, started=started, finished=finished)

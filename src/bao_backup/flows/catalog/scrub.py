@@ -23,7 +23,7 @@ from bao_backup.core.values import Value
 from bao_backup.flows.catalog.attestations import read_statement
 from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.flows.catalog.read import Readable
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, failed_verdict
 
 #: Such backups are due again at each scrub. They cost nothing, or else they would take the whole budget.
 _REFUSED = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}
@@ -71,7 +71,7 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     beyond_plan = max(len(plan.postponed) - len(left), 0)
     return ScrubOutcome(
         backups=tuple(read),
-        damaged=tuple(_still_damaged(backup.key) for backup in (*left, *archived) if backup.damaged),
+        damaged=tuple(still_damaged(backup.key) for backup in (*left, *archived) if backup.damaged),
         postponed=len(left),
         overdue=max(plan.overdue - beyond_plan, 0),
         archived=tuple(backup.key for backup in archived),
@@ -80,15 +80,9 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     )
 
 
-def _still_damaged(key: str) -> VerifiedBackup:
-    error = StoredDiffersError(f"read {key}", "an earlier reading found it damaged")
-    return VerifiedBackup(
-        key=key,
-        verdict=VerifyVerdict.FAILED,
-        reason=error.reason,
-        message=error.message,
-        exit_code=error.exit_code,
-    )
+def still_damaged(key: str) -> VerifiedBackup:
+    """The verdict on a backup that is recorded as damaged, and was not read again."""
+    return failed_verdict(key, StoredDiffersError(f"read {key}", "an earlier reading found it damaged"))
 
 
 def trusted_readings(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 
 import click
 
@@ -22,6 +23,7 @@ from bao_backup.core.text import size_in_words
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import VERIFY
 from bao_backup.executor.tasks.verify import VerifyRequest
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table, quiet_option
 from bao_backup.terminal.progress import reporter_for
@@ -82,10 +84,10 @@ def verify_command(
 
     def load() -> VerifyRequest:
         selected = select_backups(source, key=key or "", stand_in=False)
+        stored = selected.backups()
         if key is not None:
-            backups = [selected.find_readable(key)]
+            backups = [replace(selected, listed=stored).find_readable(key)]
         else:
-            stored = selected.backups()
             backups = [b for b in selection.of(stored) if everything or not b.proven]
             if everything and not stored:
                 doing = f"verify {selected.store.location}/{selected.prefix}"
@@ -93,7 +95,9 @@ def verify_command(
                 raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
             if everything and not backups and not quiet:
                 print_message(f"no backup matches the selection; the cluster has {len(stored)}")
-        return VerifyRequest(selected, backups, identities_in(source.identity_files))
+        moves_on = key in {None, LATEST, OLDEST, RANDOM}  # to other backups, from night to night
+        passed_over = [b.key for b in stored if moves_on and b.damaged and b not in backups]
+        return VerifyRequest(selected, backups, identities_in(source.identity_files), passed_over)
 
     with reporter_for(quiet=quiet) as reporter:
         collected, ended = run_task(
@@ -106,7 +110,7 @@ def verify_command(
         )
     announce(ended)
     possible = (VerifyVerdict.PROVEN, VerifyVerdict.ADOPTED, VerifyVerdict.FAILED)
-    return print_verdicts(*collected, possible, output=output, quiet=quiet)
+    return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
 
 
 def print_verdicts(
