@@ -83,6 +83,17 @@ def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, li
     assert [cluster for _, _, cluster in hook.told()] == ["default/payments"]
 
 
+@pytest.mark.usefixtures("server")
+def test_a_new_name_repairs_nothing(command, world, hook):
+    """The job has left the old name's damaged backup behind."""
+    flip(world.target / world.add(0), -20)
+    line = ("verify", "--all", "--notify", hook.address)
+    assert command(*line).code == 6
+    world.configure(world.document("renamed"))
+    assert [command("backup").code, command(*line).code] == [0, 0]
+    assert hook.told() == [(state, "VerifyFailed", "default/prod") for state in ("firing", "removed")]
+
+
 def test_no_name_is_made_up(command, world, hook):
     """Neither for a file that cannot be read, nor for a target whose cluster was not named."""
     flip(world.target / world.add(0), -20)

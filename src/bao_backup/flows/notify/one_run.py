@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.finding import Code
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
-from bao_backup.core.notify.message import Kind, Message
+from bao_backup.core.notify.message import Kind, Message, State
 from bao_backup.core.notify.runs import FAILURES, run_findings
 from bao_backup.core.run.outcome import Result
 from bao_backup.flows.notify.saved_ledger import SavedLedger
@@ -63,7 +63,11 @@ class RunNotifications:
             for name, own in ledger.entries.items() if result.exit_code else ():
                 ledger.entries = ledger.entries | {name: {k: v for k, v in own.items() if k != failure}}
             ledger.entries = observe(
-                ledger.entries, current, names, unsure=tuple(Code) if result.exit_code else ()
+                ledger.entries,
+                current,
+                names,
+                ending=lambda key, _since: _ending(key, cluster),
+                unsure=tuple(Code) if result.exit_code else (),
             )
             ledger.sync()
         for name in names:
@@ -107,3 +111,8 @@ class RunNotifications:
             else:
                 return True
         return False
+
+
+def _ending(key: Key, cluster: str) -> State:
+    """How a run for `cluster` ends an earlier finding. After a rename, it shows nothing of the old name."""
+    return State.REMOVED if cluster and key.cluster not in {"", cluster} else State.RESOLVED
