@@ -53,7 +53,7 @@ def with_source(
     if found is None:
         return settings
     context.reporter.report(f"the backup is in the target {found.target.name}")
-    if not found.target.decides:  # its own newest backup does not count
+    if found.needs_its_key:
         choice = replace(choice, key=found.backup.key, latest=False, before=None)
     elif choice.key and plain_key(choice.key) == plain_key(found.backup.key):
         choice = replace(choice, key=found.backup.key)

@@ -1,11 +1,12 @@
 """With a document, reading commands see all targets. The primary and the fallbacks decide `latest`."""
 
 import shutil
+from datetime import UTC, datetime
 
 import pytest
 import yaml
 from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
-from tests.cli.world import World
+from tests.cli.world import World, receipt_of
 from tests.core.barrier.altered import altered, write_keys
 from tests.core.barrier.test_genuine import KEY
 
@@ -90,6 +91,24 @@ def test_a_copy_stands_in_only_with_the_same_digest(command, world, targets, nam
     assert (answer.code, (world.folder / "file.snap").read_bytes()) == (0, expected)
     assert (f"in the target {name}" in answer.err) == same
     assert (command("download", key, "named.snap").code == 0) == same
+
+
+def test_a_bad_copy_hides_no_backup_of_the_fallback(command, world, server, targets):
+    """The fallback's newest backup is no stand-in, and its own one before that is newer than the primary's."""
+    site = RestoreWorld(world, server, command)
+    near, _ = targets()
+    world.add(0)
+    shutil.copytree(world.target, near.target, dirs_exist_ok=True)
+    for file in world.target.glob(f"{site.key}*"):
+        file.unlink()
+    later = command("backup", "--target-name", "primary", "-o", "json").json["key"]
+    other = (near.target / site.key).read_bytes()
+    (near.target / later).write_bytes(other)
+    (near.target / f"{later}.json").write_bytes(receipt_of(later, other, datetime.now(UTC)))
+    damage(command, world, later)
+    assert latest(command) == site.key
+    restored = command("restore", "--latest", "--yes", "-o", "json")
+    assert (restored.code, site.key in restored.out, site.data["x"]) == (0, True, OLD)
 
 
 def test_a_damaged_backup_is_repaired_from_a_copy(command, world, targets):

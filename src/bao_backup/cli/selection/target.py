@@ -177,7 +177,7 @@ def _selected_at(source: ClusterSelection, found: Found, key: str, *, tiers: boo
     if found.target.name != PRIMARY:
         print_message(f"the backup is in the target {found.target.name}")
     listed = found.target.backups
-    if key == LATEST and not found.target.decides:  # its own newest backup does not count
+    if key == LATEST and found.needs_its_key:
         listed = (found.backup,)
     return replace(select_backups(replace(source, target_name=found.target.name), tiers=tiers), listed=listed)
 

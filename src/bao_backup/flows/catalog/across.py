@@ -45,6 +45,13 @@ class Found(NamedTuple):
 
     target: ListedTarget
     backup: StoredBackup
+    #: Whether the target has a newer copy, of a damaged backup, that is no stand-in for it.
+    passed_over: bool = False
+
+    @property
+    def needs_its_key(self) -> bool:
+        """Whether `latest`, asked of this target alone, may choose a backup that does not count."""
+        return self.passed_over or not self.target.decides
 
 
 class Targets:
@@ -98,9 +105,7 @@ class Targets:
     def newest(self, before: datetime | None = None, *, stand_in: bool = True) -> Found | None:
         """The newest good backup of the deciding targets, or the newest until a time."""
         deciding = [each for each in self.answered if each.decides]
-        found = [hit for each in deciding if (hit := self._newest_of(each, each.backups, before))]
-        # A fallback's copy of a backup must be that backup, too.
-        found = [hit for hit in found if not self._is_contradicted(hit)]
+        found = [hit for each in deciding if (hit := self._newest_that_counts(each, before))]
         best = max(found, key=lambda hit: hit.backup.taken, default=None)
         damaged = [Found(each, backup) for each in deciding for backup in each.backups if backup.damaged]
         for broken in sorted(damaged if stand_in else (), key=lambda hit: hit.backup.taken, reverse=True):
@@ -131,6 +136,13 @@ class Targets:
         for hit in chosen.values():
             copy = next(self._stand_ins(hit), None) if hit.backup.damaged else None
             yield self._standing_in(copy, hit) if copy else hit
+
+    def _newest_that_counts(self, target: ListedTarget, before: datetime | None) -> Found | None:
+        """A fallback's copy of a backup must be that backup, too."""
+        left = list(target.backups)
+        while (hit := self._newest_of(target, left, before)) and self._is_contradicted(hit):
+            left = [each for each in left if each.key != hit.backup.key]
+        return hit and hit._replace(passed_over=len(left) < len(target.backups))
 
     def _newest_of(
         self, target: ListedTarget, backups: Sequence[StoredBackup], before: datetime | None
