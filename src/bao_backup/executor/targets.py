@@ -85,8 +85,11 @@ def _everywhere(
         too = (f"the target {each.name} failed, too: {each.message}" for each in failures[1:])
         return first._replace(result=replace(first.result, warnings=(*too, *first.result.warnings)))
     if name == PRIMARY:
-        failures += _copy_all(runs.copies, context, environment)
+        copies = dict(_copy_all(runs.copies, context, environment))
+        failures = [_failure(target, each) for target, each in copies.items() if not each.succeeded]
         warnings = [f"the copy to the target {each.name} failed: {each.message}" for each in failures]
+        for target, copied in copies.items():
+            warnings += (f"the copy to the target {target}: {each}" for each in copied.warnings)
     else:
         warnings = [
             f"the target {each.name} failed, so {name} has the backup: {each.message}" for each in failures
@@ -99,7 +102,7 @@ def _everywhere(
 
 def _copy_all(
     copies: Mapping[str, CopyRun], context: RunContext, environment: Mapping[str, str]
-) -> Iterator[TargetFailure]:
+) -> Iterator[tuple[str, Result]]:
     for name, run in copies.items():
         context.cancellation.limit(run.settings.deadline_seconds)
         started = context.clock.now()
@@ -110,8 +113,8 @@ def _copy_all(
                 return
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
             result = failed(known, started=started, finished=context.clock.now())
-        if result is not None and not result.succeeded:
-            yield _failure(name, result)
+        if result is not None:
+            yield name, result
 
 
 def _copy(

@@ -404,6 +404,18 @@ def test_a_plain_backup_after_encrypted_ones_is_told(command, world, anna):
     assert command("health", "--max-age", "1h").code == 0
 
 
+def test_a_plain_copy_after_encrypted_ones_is_told(command, world, anna):
+    """Also from cron, where the primary target has always been plain."""
+    off_site(world, anna)
+    take(command)
+    off_site(world)
+    answer = command("backup", "--quiet", "-o", "json")
+    (warning,) = answer.json["warnings"]
+    assert (answer.code, "target off" in warning, "in plaintext" in warning) == (0, True, True)
+    (cluster,) = command("health", "--max-age", "1h", "-o", "json").json["clusters"]
+    assert [(each["code"], each["subject"]) for each in cluster["findings"]] == [("EncryptionStopped", "off")]
+
+
 def test_the_report_says_when_a_backup_was_last_decrypted(command, world, anna):
     """Also after retention has deleted that backup."""
     encrypt_to(world, anna, retention={"maxCount": 1})
