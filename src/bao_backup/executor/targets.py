@@ -121,6 +121,7 @@ def _copy(
     run: CopyRun, started: datetime, context: RunContext, environment: Mapping[str, str]
 ) -> Result | None:
     """None if the target's own schedule has had no slot since its newest copy."""
+    from bao_backup.core.resolve.overrides import copies_with
     from bao_backup.executor.selected import OpenTarget, SelectedBackups
     from bao_backup.executor.tasks import copy
 
@@ -130,7 +131,8 @@ def _copy(
     selected = SelectedBackups(
         first, settings.namespace, settings.name, None, trusted, settings.signing_key, settings
     )
-    order = copy.CopyOrder(selected, copy.open_second(settings, environment), Selection(), settings.secondary)
+    wanted = copies_with(run.spec, Selection(), started)
+    order = copy.CopyOrder(selected, copy.open_second(settings, environment), wanted, settings.secondary)
     planned = copy.plan(order, context)
     newest = max((each.modified for each in planned.copies if each.good), default=None)
     if run.schedule is not None and newest is not None and run.schedule.next_after(newest) > started:

@@ -94,7 +94,7 @@ def test_a_copy_stands_in_only_with_the_same_digest(command, world, targets, nam
 
 
 def test_a_bad_copy_hides_no_backup_of_the_fallback(command, world, server, targets):
-    """The fallback's newest backup is no stand-in, and its own one before that is newer than the primary's."""
+    """Its newest backup is no stand-in, and its own one before that is newer than the primary target's."""
     site = RestoreWorld(world, server, command)
     near, _ = targets()
     world.add(0)

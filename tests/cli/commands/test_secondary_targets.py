@@ -142,3 +142,16 @@ def test_health_counts_a_fallback_and_warns_of_each_target(command, world, confi
     (world.folder / "plain").mkdir()
     assert health() == (1, {("CopyOverdue", "plain")})
     assert "needs --max-age" in command("health", "--kubernetes", "--target-name", "plain", config=None).out
+
+
+def test_the_older_field_gets_copies_from_cron(command, world):
+    """By its schedule and its `maxAge`, unless the backup is for one target alone."""
+    world.add(0)
+    (world.folder / "copy").mkdir()
+    target = {"provider": "file", "path": str(world.folder / "copy")}
+    world.configure(world.document(copy={"schedule": "0 0 29 2 *", "maxAge": "1h", "target": target}))
+    alone = command("backup", "--target-name", "primary", "-o", "json").json["key"]
+    assert backups(world, "copy") == set()
+    first, second = (command("backup", "-o", "json") for _ in range(2))
+    assert "left out: 1 backup older than maxAge" in first.err
+    assert (second.code, backups(world, "copy")) == (0, {alone, first.json["key"]})

@@ -129,7 +129,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
                 lambda each: adjusted(replace(each, trigger=Trigger.MANUAL)),
             )
         _refuse_during_restore(runs.backups[PRIMARY], state, by_default=by_default)
-        return runs
+        return runs._replace(copies={}) if source.target_name else runs
 
     by_person = source.config is not None or source.target is not None
     retry = retry_policy(RetryPolicy, wait) if wait is not None or by_person else None

@@ -49,6 +49,8 @@ class CopyRun(NamedTuple):
     settings: RunSettings
     #: None: after every backup.
     schedule: Schedule | None
+    #: Only for `spec.backup.copy`, whose `maxAge` is there.
+    spec: BackupSpec | None
 
 
 class SlotRuns(NamedTuple):
@@ -80,8 +82,9 @@ def runs_of_slot(
             each.name: CopyRun(
                 settings(Task.COPY, each.name),
                 Schedule.parse(each.schedule, backup.time_zone) if each.schedule else None,
+                None if each in backup.secondary_targets else backup,
             )
-            for each in backup.secondary_targets
+            for each in backup.secondaries
         },
     )
 
