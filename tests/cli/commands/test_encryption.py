@@ -339,6 +339,22 @@ def test_an_encrypted_copy_stands_in(command, world, anna):
     assert command("restore", "--key", key, "--yes", *anna.option).code == 0
 
 
+def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
+    """After a repair from one target, the primary's object has another size than that of the next."""
+    people = {"one": [anna], "two": [anna, ben, *(person(world.folder / f"p{n}") for n in range(4))]}
+    others = [{"name": name, "target": place(world, name, *each)} for name, each in people.items()]
+    world.configure(world.document(secondaryTargets=others))
+    key = take(command)
+    flip(world.target / key, -1)
+    assert command("verify", key).code == 6
+    assert command("copy", "--target-name", "one", "--into", "primary").code == 0
+    assert command("copy", "--into", "two").code == 0
+    with (world.folder / "two" / f"{key}.age").open("ab") as file:
+        file.write(b"more")
+    changed = command("copy", "--into", "two")
+    assert (changed.code, "somebody changed" in changed.out + changed.err) == (6, True)
+
+
 def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna):
     """Anybody can encrypt to a public key, and adjust the receipt's outer digest."""
     secret = world.folder / "secrets" / "signing"

@@ -30,7 +30,6 @@ from bao_backup.executor.tasks.verdicts import collect_verdicts, result_of_verdi
 from bao_backup.flows.backup.first_run import missing
 from bao_backup.flows.catalog.copy import (
     CopyFlow,
-    changed_since,
     is_same_place,
     missing_copies,
     missing_statements,
@@ -162,7 +161,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         flow.sweep(selected.prefix)
     verdicts, interrupted = collect_verdicts(
         chain(
-            changed_since(wanted, copies),
+            flow.changed(wanted, copies),
             flow.copy_all(late),
             flow.copy_statements(statements, copies),
             flow.copy_damage(planned.backups, copies),

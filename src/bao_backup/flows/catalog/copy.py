@@ -11,7 +11,14 @@ from bao_backup.core.catalog.attestation import (
     PublicKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import beside, parse_attestation_key, plain_key, receipt_key, stored_key
+from bao_backup.core.catalog.names import (
+    beside,
+    is_encrypted,
+    parse_attestation_key,
+    plain_key,
+    receipt_key,
+    stored_key,
+)
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt, encode_receipt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import (
@@ -67,23 +74,6 @@ def missing_copies(
     """The good backups that have no good copy, the newest first."""
     there = _by_backup(copies)
     return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in there)
-
-
-def changed_since(backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]) -> list[VerifiedBackup]:
-    """A verdict for each backup that has another size than its good copy. One LIST of each store tells it."""
-    sizes = {copy.key: copy.size for copy in copies if copy.proven}
-    return [
-        failed_verdict(
-            backup.key,
-            StoredDiffersError(
-                f"compare {backup.key} with its copy",
-                f"it has {backup.size} bytes, and the copy {sizes[backup.key]}: somebody changed one of them",
-                hint="bao-backup verify finds the damaged one in each place; then copy the good one over it",
-            ),
-        )
-        for backup in backups
-        if backup.good and sizes.get(backup.key, backup.size) != backup.size
-    ]
 
 
 def missing_statements(
@@ -158,6 +148,26 @@ class CopyFlow:
             self._copies.sweep(prefix)
         except (StorageError, InternalError) as error:
             self._context.reporter.report(f"unfinished uploads of killed runs were not removed: {error.why}")
+
+    def changed(
+        self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
+    ) -> Iterator[VerifiedBackup]:
+        """Yield a verdict for each backup that has another size than its good copy. The listings tell it."""
+        sizes = {copy.key: copy.size for copy in copies if copy.proven}
+        for backup in backups:
+            key, size = backup.key, sizes.get(backup.key, backup.size)
+            if backup.good and size != backup.size and not self._encrypted_apart(backup, size):
+                why = f"it has {backup.size} bytes, and the copy {size}: somebody changed one of them"
+                hint = "bao-backup verify finds the damaged one in each place; then copy the good one over it"
+                yield failed_verdict(key, StoredDiffersError(f"compare {key} with its copy", why, hint=hint))
+
+    def _encrypted_apart(self, backup: StoredBackup, size: int) -> bool:
+        """Whether both are as long as their receipts say, and hold one snapshot. No two encryptions agree."""
+        if is_encrypted(backup.key):
+            with suppress(ObjectNotFoundError, VerificationError):
+                ours, theirs = (read_receipt(each, backup.key) for each in (self._source, self._copies))
+                return (ours.size, theirs.size, ours.plain) == (backup.size, size, theirs.plain)
+        return False
 
     def copy_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Yield a verdict for each backup, as `verdicts_of`, but none for one that retention has deleted."""
