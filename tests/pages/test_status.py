@@ -175,7 +175,7 @@ def test_the_page_of_serve(site) -> None:  # noqa: F811
 
 
 def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
-    """On the page and in `status`, after a backup into a fallback target."""
+    """On the page, in `status` and in the metrics, after a backup into a fallback target."""
     spare = site.store.with_name("spare")
     spare.mkdir()
     there = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(spare)}}
@@ -187,6 +187,13 @@ def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
         site.until("the page has it", lambda: "PrimaryTargetFailing" in get(url))
         table = get(url).partition("<h2>Targets</h2>")[2].partition("</table>")[0]
         lines = ask(site, "status").stdout.partition("TARGET")[2].splitlines()
+        assert re.search(
+            r"^openbao_backup_primary_target_works\{.*\} 0", get(f"{manager.url}/metrics"), re.MULTILINE
+        )
+        site.store.mkdir()
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        copied = 'openbao_backup_target_success{name="bao",namespace="default",target="spare",task="copy"} 1'
+        site.until("the copy is counted", lambda: copied in get(f"{manager.url}/metrics"))
     _, primary, fallback = table.split('<th scope="row" class="wide">')
     assert (primary[:7], "PrimaryTargetFailing" in primary, "<time" in primary) == ("primary", True, False)
     assert (fallback[:5], "no findings" in fallback, "<time" in fallback) == ("spare", True, True)

@@ -1,4 +1,4 @@
-"""Several targets on a real node: copies, and a primary that is not mounted, refuses, is dead or stalls."""
+"""Several targets on a real node: copies, and a primary that is unmounted, full, refusing, dead or silent."""
 
 import secrets
 import socket
@@ -17,6 +17,8 @@ CLAIM = {
     "volumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "gone"}}],
     "volumeMounts": [{"name": "backups", "mountPath": "/backups"}],
 }
+#: No snapshot fits into it.
+TINY = CLAIM | {"volumes": [{"name": "backups", "emptyDir": {"medium": "Memory", "sizeLimit": "4Ki"}}]}
 
 
 @pytest.fixture(scope="module")
@@ -33,6 +35,7 @@ def site(node_site, manager, real_node, tmp_path_factory):
     }
     disk = {"provider": "file", "path": "/backups"}
     node_site.add("unmounted", target=disk, jobTemplate=CLAIM, spec=site.role_of("unmounted"), **given)
+    node_site.add("full", target=disk, jobTemplate=TINY, **given)
     with socket.create_server((real_node.address, 0), backlog=64) as silent:
         hasty = node_site.with_keys() | {"requestTimeoutSeconds": 5, "maxRetries": 0}
         ports = {"dead": free_ports(1)[0], "stalled": silent.getsockname()[1]}
@@ -64,6 +67,7 @@ def test_each_target_is_checked_and_gets_its_copy(site):
     ("name", "reason"),
     [
         ("refusing", "StorageDenied"),
+        ("full", "StorageFull"),
         ("dead", "StorageUnreachable"),
         ("stalled", "StorageUnavailable"),
         ("unmounted", "Unschedulable"),

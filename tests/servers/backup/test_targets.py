@@ -101,12 +101,13 @@ def describe(site, openbao, primary, second, spare):
 
 
 def cases():
-    """Every step from cron. The manager's runs are the same programs, so one step for each fault will do."""
+    """Every step from cron. The manager's runs are the same programs: it meets each fault, and each step."""
     for number, fault in enumerate(FAULTS):
         for role in ("primary", "second"):
             yield pytest.param((Cron, role, fault, tuple(STEPS)), id=f"cron-{role}-{fault}")
         role = ("primary", "second")[number % 2]
-        yield pytest.param((Serve, role, fault, (NEEDED[number],)), id=f"serve-{role}-{fault}")
+        steps = tuple(STEPS) if fault in {"dead", "refusing"} else (NEEDED[number],)
+        yield pytest.param((Serve, role, fault, steps), id=f"serve-{role}-{fault}")
 
 
 @pytest.mark.parametrize("case", list(cases()))
