@@ -74,6 +74,21 @@ def test_a_good_secondary_is_no_all_clear_for_the_primary(command, world, hook):
     assert hook.told() == 2 * [("firing", "VerifyFailed", "default/prod")]
 
 
+@pytest.mark.usefixtures("server")
+def test_a_fallbacks_copy_is_no_all_clear_for_the_primary(command, world, hook):
+    """It becomes "latest" once the primary's is recorded as damaged."""
+    (second := world.folder / "second").mkdir()
+    target = {"name": "second", "target": {"provider": "file", "path": str(second)}, "fallback": True}
+    world.configure(world.document(secondaryTargets=[target]))
+    key = command("backup", "-o", "json").json["key"]
+    flip(world.target / key, -20)
+    line = ("verify", "latest", "--notify", hook.address)
+    assert [command(*line).code, command(*line).code] == [6, 0]
+    assert command("discard", key, "--yes").code == 0
+    assert command(*line).code == 0
+    assert [state for state, _, _ in hook.told()] == ["firing", "firing", "resolved"]
+
+
 @pytest.mark.parametrize("line", ["backup", "verify latest", "scrub", "prune", "drill", "copy"])
 def test_an_invalid_document_is_told_under_its_own_name(command, world, hook, line):
     """And to the receiver that it chose."""

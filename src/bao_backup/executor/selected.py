@@ -76,6 +76,8 @@ class SelectedBackups:
     spec: BackupSpec | None = None
     #: For the API: the private keys that decrypt them.
     identities: tuple[object, ...] = ()
+    #: If this target was chosen among several: the keys that are damaged in the primary or a fallback one.
+    damaged: tuple[str, ...] = ()
 
     @property
     def store(self) -> Store:

@@ -104,7 +104,8 @@ def select_backups(
                 targets.newest(stand_in=stand_in) if key == LATEST else targets.named(key, stand_in=stand_in)
             )
             if found is not None:
-                return _selected_at(source, found, key, tiers=tiers)
+                damaged = (b.key for t in targets.answered if t.decides for b in t.backups if b.damaged)
+                return replace(_selected_at(source, found, key, tiers=tiers), damaged=tuple(damaged))
         return SelectedBackups(
             replace(_opened(settings), tiers=tiers),
             settings.namespace,

@@ -96,7 +96,8 @@ def verify_command(
             if everything and not backups and not quiet:
                 print_message(f"no backup matches the selection; the cluster has {len(stored)}")
         moves_on = key in {None, LATEST, OLDEST, RANDOM}  # to other backups, from night to night
-        passed_over = [b.key for b in stored if moves_on and b.damaged and b not in backups]
+        damaged = selected.damaged or [b.key for b in stored if b.damaged and b not in backups]
+        passed_over = damaged if moves_on else ()
         return VerifyRequest(selected, backups, identities_in(source.identity_files), passed_over)
 
     with reporter_for(quiet=quiet) as reporter:
