@@ -188,3 +188,20 @@ def test_a_stranger_is_told_no_repair(theirs):
     with as_user(), pytest.raises(BaoBackupError) as raised:
         WRITERS["default"](theirs)
     assert "chown" not in raised.value.message
+
+
+@as_root
+@pytest.mark.parametrize(("mode", "named"), [(0o770, True), (0o1777, False)])
+def test_a_folder_that_root_shares_with_the_users_group(theirs, mode, named):
+    """What root creates there stays root's. In a folder for everybody, that is not the user's to take."""
+    os.chown(theirs, 0, GROUP if named else 0)
+    theirs.chmod(mode)
+    WRITERS["default"](theirs)
+    groups = os.getgroups()
+    os.setgroups([GROUP])
+    try:
+        with as_user(), pytest.raises(BaoBackupError) as raised:
+            WRITERS["default"](theirs)
+    finally:
+        os.setgroups(groups)
+    assert (f"as root, run chown -R {USER} {theirs / 'default'}" in raised.value.why) == named

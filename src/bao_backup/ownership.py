@@ -132,10 +132,17 @@ def foreign_file(*paths: Path) -> str:
             found = each.lstat()
             is_folder = stat.S_ISDIR(found.st_mode)
             usable = os.access(each, os.R_OK | os.W_OK | (os.X_OK if is_folder else 0), effective_ids=True)
-            if me and found.st_uid != me and not usable and each.parent.stat().st_uid == me:
-                repair = _chown(_user(me), each if is_folder else each.parent)
+            above = each.parent.stat()
+            if me and found.st_uid != me and not usable and (above.st_uid == me or _is_shared(above)):
+                repair = _chown(_user(me), each.parent if above.st_uid == me and not is_folder else each)
                 return f": {each} belongs to {_user(found.st_uid)}; as root, run {repair}"
     return ""
+
+
+def _is_shared(folder: os.stat_result) -> bool:
+    """Whether root lets a group of this user write there, and not everybody."""
+    for_group = folder.st_mode & (stat.S_IWGRP | stat.S_IWOTH) == stat.S_IWGRP
+    return folder.st_uid == 0 and for_group and folder.st_gid in (os.getegid(), *os.getgroups())
 
 
 def _other_owner(folder: int) -> os.stat_result | None:
