@@ -20,6 +20,7 @@ from bao_backup.adapters.openbao.recovery.logins import folders_of
 from bao_backup.adapters.openbao.recovery.roles import find_method
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.barrier.mounts import Mount, decompress
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -150,13 +151,16 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
     if not inner.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
         hint = f"write --into {engine}{part.prefix}{'NAME' if wanted else ''}"
         raise ConfigurationError(doing, "--into names another kind of path", hint=hint)
+    renamed = new_name and new_name != wanted
+    if wanted == "default" and part.prefix in kind.defaults:
+        wanted = (read_data(stored.record(kind.defaults[part.prefix]) or b"") or {}).get(wanted) or wanted
     found = load_part(stored, part, wanted)
     if (first := next(found, None)) is None:
         hint = "bao-backup secrets history finds the backups that have it"
         raise SecretNotInBackupError(
             f"read {mount.full_path}{name}", "the backup has nothing there", hint=hint
         )
-    if new_name and new_name != wanted:
+    if renamed:
         first = replace(first, name=inner)
     others = [
         each

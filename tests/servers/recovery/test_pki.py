@@ -249,3 +249,19 @@ def test_a_new_ca_of_the_same_name_is_kept(ca):
     issue(ca, "web").verify_directly_issued_by(new)
     issued = put(ca, "issuer/former/issue/web", {"common_name": "a.web.test"})["certificate"]
     x509.load_pem_x509_certificate(issued.encode()).verify_directly_issued_by(old)
+
+
+def test_the_default_issuer_is_found_as_the_api_names_it(ca):
+    """Most roots have no name, and nobody knows their ids."""
+    unnamed = put(ca, "root/generate/internal", {"common_name": "unnamed", "key_type": "ec"})["issuer_id"]
+    put(ca, "config/issuers", {"default": unnamed})
+    authority, revoked = certificate_of(ca, "default"), issue(ca, "web", revoked=True)
+    ca.back_up()
+    ca.ask("DELETE", "ca/root")
+
+    done = restore(ca, "ca/issuer/default")
+
+    assert done.code == 0, done.err
+    assert len(ca.ask("LIST", "ca/issuers")["data"]["keys"]) == 1
+    issue(ca, "web").verify_directly_issued_by(authority)
+    assert listed(ca, "default", authority) == {revoked.serial_number}

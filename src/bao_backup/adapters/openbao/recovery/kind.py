@@ -87,6 +87,8 @@ class Kind(NamedTuple):
     #: The beginning of a storage path -> what it breaks that those records do not come back; "" if nothing.
     #: The plan of a whole engine counts them, and names any other record as left out.
     records: Mapping[str, str]
+    #: The path of a part in which the API knows the name "default" -> the record that has its id.
+    defaults: Mapping[str, str] = {}
 
 
 def unknown_form(name: str) -> Item:

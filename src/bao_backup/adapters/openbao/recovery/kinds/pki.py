@@ -184,4 +184,5 @@ PKI = Kind(
         "them by serial number; give it the certificate itself",
         "acme/": "the clients of a new engine register again, with new external account bindings",
     },
+    {ISSUER: DEFAULT_ISSUER, KEY: "config/keys"},
 )

@@ -174,4 +174,8 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
 
 
 _RESTORED = ("config/ca_p", "config/issuer", "config/migrationLog", "config/zeroaddress", "roles/", "salt")
-SSH = Kind(_parts, dict.fromkeys(_RESTORED, "") | {"otp/": "unused one-time passwords; ask for new ones"})
+SSH = Kind(
+    _parts,
+    dict.fromkeys(_RESTORED, "") | {"otp/": "unused one-time passwords; ask for new ones"},
+    {"issuer/": "config/issuers"},
+)
