@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.recovery.destinations import find_engine
+from bao_backup.adapters.openbao.recovery.destinations import Engine, find_engine
 from bao_backup.adapters.openbao.recovery.folder import Folders
 from bao_backup.adapters.openbao.recovery.kind import Kind, Part
 from bao_backup.adapters.openbao.recovery.logins import folders_of
@@ -27,6 +27,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.recovery.item import Item, Stage
+from bao_backup.core.recovery.mounts import other_lifetimes
 from bao_backup.core.recovery.place import place_of
 from bao_backup.core.recovery.roles import (
     CEL_ROLES,
@@ -139,7 +140,7 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
     place = place_of(
         mount, name, recursive=selection.recursive, into=selection.into, namespace=selection.namespace
     )
-    engine = find_engine(session, place, {mount.type}, mount.type).path
+    engine = _checked(stored, find_engine(session, place, {mount.type}, mount.type))
     parts, inner = kind.parts(session, engine), place.path.removeprefix(engine)
     if not name:
         if inner:
@@ -176,6 +177,13 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
     )
     listed = [each.prefix for each in (part, *others)]
     return Branch(items, Folders(session, engine, {each.prefix: each for each in parts}, listed))
+
+
+def _checked(stored: OpenEngine, found: Engine) -> str:
+    """The path of the server's mount, after a warning if it has other lifetimes than the backup's."""
+    for warning in other_lifetimes(stored.mount, found.path, found.config):
+        stored.backup.warn(warning)
+    return found.path
 
 
 def _select(parts: Sequence[Part], name: str, doing: str, *, recursive: bool) -> tuple[Part, str | None]:
@@ -216,7 +224,8 @@ def branch_of_roles(session: Session, stored: OpenEngine, selection: Selection) 
     mount, name, kind = stored.mount, selection.name, kind_of(stored.mount.type)
     role = select_role(mount, name, recursive=selection.recursive)
     place = place_of_roles(mount, role, selection.into, selection.namespace)
-    engine = mount.full_path if session.is_absent(place.path) else find_method(session, place, kind)
+    absent = session.is_absent(place.path)
+    engine = mount.full_path if absent else _checked(stored, find_method(session, place, kind))
     if not (name or selection.enable):
         what = f"only the roles of {mount.full_path} are restored; --enable adds its configuration"
         stored.backup.warn(f"warning: {what}")

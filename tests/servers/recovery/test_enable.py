@@ -127,6 +127,22 @@ def test_auth_methods_come_back_with_their_configuration(site):
     assert (logs_in("web"), logs_in("other")) == (True, False)
 
 
+@pytest.mark.parametrize(
+    ("path", "call", "kind"), [("ca/", "sys/mounts/ca", "pki"), ("auth/apps/", "sys/auth/apps", "approle")]
+)
+def test_a_mount_that_was_enabled_by_hand_has_other_lifetimes(site, path, call, kind):
+    """It keeps its tuning, so the same roles issue what lives for 32 days."""
+    site.ask("PUT", call, {"type": kind, "config": {"max_lease_ttl": "1h"}})
+    site.back_up()
+    assert "max_lease_ttl" not in site.restore(path, *WHOLE).err
+    site.ask("DELETE", call)
+    assert "max_lease_ttl" not in site.restore(path, *WHOLE, "--dry-run").err
+    site.ask("PUT", call, {"type": kind})
+    done = site.restore(path, *WHOLE, "--dry-run")
+    assert f"{path} lacks the backup's tuning max_lease_ttl=3600s" in done.err
+    assert "default_lease_ttl" not in done.err
+
+
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
 def test_a_namespace_comes_back_with_all_in_it(site):
     """Also with the namespaces below it, and with a default policy that allows less than a new one."""

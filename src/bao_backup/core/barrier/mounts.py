@@ -28,6 +28,7 @@ _TABLE_LIMIT = 256 << 20
 KV_TYPES = frozenset({"kv", "generic", "ns_kv"})
 #: The engines that every namespace has.
 _BUILT_IN = frozenset({"system", "identity", "cubbyhole", "agent_registry"})
+_LIFETIMES = ("default_lease_ttl", "max_lease_ttl")
 #: The API's path of ACL policies.
 POLICIES = "sys/policies/acl/"
 
@@ -48,6 +49,8 @@ class Mount(Value, frozen=True, kw_only=True):
     external: bool = False
     #: Whether the server was removing or moving it, or its namespace.
     tainted: bool = False
+    #: Those of `_LIFETIMES` that it was tuned with, and their nanoseconds.
+    lifetimes: tuple[tuple[str, int], ...] = ()
 
     @property
     def is_kv(self) -> bool:
@@ -220,6 +223,11 @@ class MountCollector:
             folder=folder,
             external=bool(entry.running_sha256),
             tainted=entry.tainted or self._tainted[prefix],
+            lifetimes=tuple(
+                (name, value)
+                for name in _LIFETIMES
+                if isinstance(value := entry.config.get(name), int) and value
+            ),
         )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bao_backup.core.barrier.mounts import Mount
@@ -29,8 +29,7 @@ _NANO = 10**9
 def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
     """The item that enables a mount. Its name is the path of that call."""
     config = {name: value for name, value in entry["config"].items() if value and name != _LOCKOUT}
-    for name in config.keys() & {"default_lease_ttl", "max_lease_ttl"}:
-        config[name] = f"{config[name] // _NANO}s"
+    config |= {name: f"{value // _NANO}s" for name, value in mount.lifetimes}
     if "token_type" in config:
         config["token_type"] = _TOKEN_TYPES.get(config["token_type"], config["token_type"])
     body = {name: value for name, value in entry.items() if value} | {"type": mount.type, "config": config}
@@ -38,6 +37,16 @@ def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
     lost = _NEW_METHOD if is_auth(mount) else "" if mount.is_kv else "leases from before do not come back"
     note = "; ".join(filter(None, (what, lost)))
     return Item(mount_call(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
+
+
+def other_lifetimes(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:
+    """A warning for each tuned lifetime that the server's mount at `path` has otherwise in its `config`."""
+    for name, value in mount.lifetimes:
+        if (seconds := value // _NANO) != config.get(name, seconds):
+            yield (
+                f"warning: {path} lacks the backup's tuning {name}={seconds}s, so what it issues may live "
+                "longer or shorter; tune it yourself: a restore tunes no mount that exists"
+            )
 
 
 def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:

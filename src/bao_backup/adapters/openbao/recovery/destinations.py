@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from typing import Any
 
 import msgspec
 
@@ -16,11 +17,13 @@ from bao_backup.ports.recovery import Destination
 
 
 class Engine(msgspec.Struct):
-    """An engine, as the server describes it."""
+    """An engine or auth method, as the server describes it."""
 
     path: str
     type: str
     options: dict[str, str] | None = None
+    #: Its tuning. Empty while it is yet to be enabled.
+    config: dict[str, Any] = {}
 
 
 def find_destination(
@@ -80,4 +83,4 @@ def find_engine(session: Session, place: Place, types: Collection[str], what: st
         raise missing
     if not place.folder.startswith(engine):
         raise SecretNotWrittenError(doing, "it names an engine, and no secret", hint=f"write {engine}")
-    return Engine(engine, found.type, found.options)
+    return Engine(engine, found.type, found.options, found.config)

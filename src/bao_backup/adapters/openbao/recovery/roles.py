@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from bao_backup.adapters.openbao.recovery.destinations import Engine
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder
 from bao_backup.adapters.openbao.recovery.session import NO_SERVER, Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
@@ -76,8 +77,8 @@ class RoleFolder(ServerFolder):
         return f"the server has stored it with other {', '.join(changed)}" if changed else ""
 
 
-def find_method(session: Session, place: Place, kind: str) -> str:
-    """The path of the auth method at this place. Raises SecretNotWrittenError unless it is of this kind."""
+def find_method(session: Session, place: Place, kind: str) -> Engine:
+    """The auth method at this place, with its whole path. Raises SecretNotWrittenError for another kind."""
     doing = f"find the auth method of {place.path} at {session.address}"
     path = place.path.removeprefix(place.namespace)
     reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
@@ -95,4 +96,4 @@ def find_method(session: Session, place: Place, kind: str) -> str:
     roles = RoleFolder(session, engine, kind)
     if place.folder != roles.path("") and (place.folder != engine or f"{place.path}/" == roles.path("")):
         raise SecretNotWrittenError(doing, "it is not the path of roles", hint=f"write {roles.path('')}")
-    return engine
+    return Engine(engine, method, config=found.get("config") or {})
