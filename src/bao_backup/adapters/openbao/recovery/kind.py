@@ -131,8 +131,10 @@ class Fields(Part):
     def write(self, item: Item, found: Found) -> str:
         """Send it, and read it back: servers ignore unknown fields."""
         secrets = [value for name in self.hidden for value in _texts(item.data.get(name))]
-        if refusal := self._session.post(self.path(item.name), self.body(item, found), secrets=secrets):
-            return refusal
+        refusal = self._session.post(self.path(item.name), self.body(item, found), secrets=secrets)
+        return refusal or self._read_back(item)
+
+    def _read_back(self, item: Item) -> str:
         changed = self.differing(item, self.read(item.name) or {})
         return f"the server has stored it with other {', '.join(changed)}" if changed else ""
 

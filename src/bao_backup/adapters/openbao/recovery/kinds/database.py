@@ -106,10 +106,7 @@ class _Records(Fields):
         reply = self._session.call(doing, "POST", path, self.body(item, found))
         if reply.status == 400 and "error verifying connection" in reply.errors():
             return _NO_LOGIN
-        if refusal := self._session.judge(doing, path, reply):
-            return refusal
-        changed = self.differing(item, self.read(item.name) or {})
-        return f"the server has stored it with other {', '.join(changed)}" if changed else ""
+        return self._session.judge(doing, path, reply) or self._read_back(item)
 
 
 class Connections(_Records):
