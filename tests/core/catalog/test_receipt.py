@@ -151,6 +151,24 @@ def test_a_receipt_of_another_backup_is_refused() -> None:
     assert refusal(changed(key=other)).why == f"it belongs to another backup, {other}"
 
 
+@pytest.mark.parametrize("made_in", ["team/default/prod", "a/b/default/prod"])
+def test_a_moved_receipt_names_its_backup_where_it_is(made_in) -> None:
+    """It is stored again as it was written, so that its signature holds in a copy."""
+    name = KEY.rpartition("/")[2]
+    body = changed(key=f"{made_in}/{name}", previous=f"{made_in}/earlier.snap")
+    receipt = decode_receipt(body, KEY)
+    assert (receipt.key, receipt.previous, receipt.moved_from) == (KEY, "default/prod/earlier.snap", made_in)
+    assert json.loads(encode_receipt(receipt)) == json.loads(body)
+    assert not decode_receipt(changed(movedFrom=made_in), KEY).moved
+
+
+@pytest.mark.parametrize("folder", ["team/default/test", "team/other/prod", "prod"])
+def test_a_move_keeps_namespace_and_cluster(folder) -> None:
+    """Only the path prefix may differ."""
+    other = f"{folder}/{KEY.rpartition('/')[2]}"
+    assert refusal(changed(key=other)).why == f"it belongs to another backup, {other}"
+
+
 JUNK: dict[str, bytes] = {
     "nothing": b"",
     "not JSON": b"junk",

@@ -18,6 +18,7 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from bao_backup.core.bounds import decode_json
+from bao_backup.core.catalog.moved import folder_of, moved_to
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.values import Value
@@ -178,8 +179,9 @@ def decode_attestation(
         kind.predicate_type,
     ):
         raise VerificationError(doing, f"it is a statement of another type, {statement.predicate_type}")
-    # A copy that encrypts takes the statements of its original along, unchanged.
-    if len(statement.subject) != 1 or statement.subject[0].name not in {key, plain_key(key)}:
+    # A copy that encrypts takes the statements of its original along, unchanged. So does a move.
+    subjects = [moved_to(folder_of(key), subject.name) for subject in statement.subject]
+    if subjects not in ([key], [plain_key(key)]):
         raise VerificationError(doing, "it is about another backup")
     signed = pre_authentication(envelope.payload)
     signatures = [each.sig for each in envelope.signatures]

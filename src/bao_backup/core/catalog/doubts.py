@@ -36,6 +36,8 @@ def doubt_about(
     theirs = receipt.cluster.id
     if cluster_id and theirs and theirs != cluster_id:
         return Doubt(why=f"of another cluster ({theirs}) that shares this folder", keep=True)
+    if receipt.moved:
+        return Doubt(why=f"moved here from {receipt.moved_from}, so it may be another cluster's", keep=True)
     if receipt.size != backup.size:
         return Doubt(why=f"its receipt is for {receipt.size} bytes, not {backup.size}")
     slot = receipt.slot

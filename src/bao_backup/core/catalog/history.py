@@ -11,8 +11,10 @@ from datetime import datetime, timedelta
 from hashlib import sha256
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
+from bao_backup.core.catalog.moved import moved_to
 from bao_backup.core.catalog.names import HistoryName, history_key, parse_history_key
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.storage.settings import MIB
@@ -88,7 +90,8 @@ def decode_record(body: bytes, name: HistoryName) -> Record:
         raise VerificationError(doing, f"not a record of the history: {error}") from None
     if record.time.replace(microsecond=0) != name.moment:
         raise VerificationError(doing, "its time is not that of its name")
-    return record
+    entries = (replace(entry, key=moved_to(name.prefix, entry.key)) for entry in record.backups)
+    return replace(record, backups=tuple(entries))
 
 
 def expired_records(keys: Iterable[str], folder: str, now: datetime, days: int) -> list[str]:

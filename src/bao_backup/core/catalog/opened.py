@@ -11,6 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from bao_backup.core.bounds import decode_json
+from bao_backup.core.catalog.moved import folder_of, moved_to
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.snapshot.contents import Area
 from bao_backup.core.text import count_in_words
@@ -125,6 +126,6 @@ def decode_opened(body: bytes, key: str) -> OpenedBackup:
         raise VerificationError(
             doing, f"it is not what bao-backup prove writes: {error}", hint=hint
         ) from None
-    if opened.opened != OPENED_VERSION or opened.key != key:
+    if opened.opened != OPENED_VERSION or moved_to(folder_of(key), opened.key) != key:
         raise VerificationError(doing, "it is of another version, or of another backup", hint=hint)
     return opened

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
+from bao_backup.core.catalog.moved import folder_of, moved_to
 from bao_backup.core.catalog.names import is_encrypted, plain_key, stored_key
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.server.freshness import LeaderCheck
@@ -113,6 +114,20 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The end of the object's lock, if the target locks objects. The receipt has the same lock.
     locked_until: Moment | None = None
     tool: str
+    #: The folder that the backup was made in, if it was read below another path prefix. `key` and `previous`
+    #: then name the objects where they are. `decode_receipt` sets it, and it is never stored.
+    moved_from: str | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def moved(self) -> bool:
+        """Whether it was made below another path prefix, which may be all that separates two clusters."""
+        return self.moved_from is not msgspec.UNSET
+
+    def as_written(self) -> Receipt:
+        """The receipt as it is stored and signed: that of a moved backup has the keys of its first folder."""
+        if self.moved_from is msgspec.UNSET:
+            return self
+        return replace(_in_folder(self, self.moved_from), moved_from=msgspec.UNSET)
 
     @property
     def taken(self) -> datetime | None:
@@ -152,6 +167,11 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
         return replace(self, key=key, size=size, sha256=sha256, encryption=inside)
 
 
+def _in_folder(receipt: Receipt, folder: str) -> Receipt:
+    previous = receipt.previous and moved_to(folder, receipt.previous)
+    return replace(receipt, key=moved_to(folder, receipt.key), previous=previous)
+
+
 def identity_of(namespace: str, name: str, leader: Leader | None) -> ClusterIdentity:
     """The cluster's identity, with the data of its leader if there is one."""
     return ClusterIdentity(
@@ -183,7 +203,7 @@ def adopted_receipt(
 
 def encode_receipt(receipt: Receipt) -> bytes:
     """Encode the receipt as indented JSON, for people who read it in the bucket."""
-    return msgspec.json.format(msgspec.json.encode(receipt), indent=2) + b"\n"
+    return msgspec.json.format(msgspec.json.encode(receipt.as_written()), indent=2) + b"\n"
 
 
 class _Version(msgspec.Struct):
@@ -203,7 +223,7 @@ def locked_until(body: bytes) -> datetime | None:
 
 
 def decode_receipt(body: bytes, key: str) -> Receipt:
-    """Read the receipt of the backup `key`. Raises VerificationError for an invalid receipt."""
+    """Read the receipt of the backup `key`, which may be moved. Raises VerificationError if invalid."""
     doing = f"read the receipt of {key}"
     hint = "bao-backup verify reads the backup itself; delete the receipt, and verify writes a new one"
     if len(body) > MAXIMUM_RECEIPT_SIZE:
@@ -215,8 +235,10 @@ def decode_receipt(body: bytes, key: str) -> Receipt:
         receipt = decode_json(body, Receipt)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"not a receipt: {error}", hint=hint) from error
-    if receipt.key != key:
+    if moved_to(folder_of(key), receipt.key) != key:
         raise VerificationError(doing, f"it belongs to another backup, {receipt.key}", hint=hint)
     if is_encrypted(key) != (receipt.encryption is not None):
         raise VerificationError(doing, "it contradicts the key about encryption", hint=hint)
-    return receipt
+    if receipt.key == key:
+        return replace(receipt, moved_from=msgspec.UNSET)
+    return replace(_in_folder(receipt, folder_of(key)), moved_from=folder_of(receipt.key))

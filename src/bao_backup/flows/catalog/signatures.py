@@ -13,6 +13,7 @@ from hashlib import sha256
 from bao_backup.core.catalog.attestation import AttestationKind, PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.evidence import PreviousReceipt, SignedReceipt
+from bao_backup.core.catalog.moved import folder_of, moved_to
 from bao_backup.core.catalog.names import AttestationName, receipt_key
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
@@ -45,14 +46,15 @@ def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[Publi
     """
     signed = _signed(store, receipt, trusted).predicate
     previous = signed.previous
-    if previous is None or signed.receipt != receipt:  # the chain is that of the original's target
+    if previous is None or signed.receipt != receipt.as_written():  # the chain is of the original's target
         return ""
+    key = moved_to(folder_of(receipt.key), previous.key)
     try:
-        body = read_small(store, receipt_key(previous.key), MAXIMUM_RECEIPT_SIZE)
+        body = read_small(store, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
     except ObjectNotFoundError:
-        return f"{previous.key}, deleted since"
+        return f"{key}, deleted since"
     same = sha256(body).hexdigest() == previous.sha256
-    return previous.key if same else f"{previous.key}, and its receipt was changed since"
+    return key if same else f"{key}, and its receipt was changed since"
 
 
 def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> Statement[SignedReceipt]:
@@ -71,8 +73,8 @@ def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> 
     except VerificationError as error:
         raise UntrustedBackupError(doing, error.why) from error
     # A copy that encrypts has its original's signature. The reader compares what it decrypts with that.
-    signed = statement.predicate.receipt
-    if signed not in (receipt, receipt.before_encryption()) or statement.sha256 != signed.sha256:
+    signed, written = statement.predicate.receipt, receipt.as_written()
+    if signed not in (written, written.before_encryption()) or statement.sha256 != signed.sha256:
         raise UntrustedBackupError(doing, "the receipt is not the one that was signed")
     return statement
 

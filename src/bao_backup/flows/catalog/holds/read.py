@@ -24,6 +24,7 @@ from bao_backup.core.catalog.holds import (
     Release,
     ReleasedBackup,
 )
+from bao_backup.core.catalog.moved import folder_of, moved_to
 from bao_backup.core.catalog.names import (
     KINDS_BY_NAME,
     AttestationName,
@@ -115,10 +116,11 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
 
 def marks_of(name: AttestationName, released: ReleasedBackup) -> list[EndedMark]:
     """The marks that a release may end: those of its own backup and kind. Anybody may have written it."""
-    own = named_statements((mark.key for mark in released.marks), {RELEASES[name.what]})
+    marks = [replace(mark, key=moved_to(folder_of(name.backup), mark.key)) for mark in released.marks]
+    own = named_statements((mark.key for mark in marks), {RELEASES[name.what]})
     keys = {attestation_key(*each) for each in own if plain_key(each.backup) == plain_key(name.backup)}
     # A copy that encrypts takes releases along, unchanged.
-    return [replace(mark, key=beside(name.backup, mark.key)) for mark in released.marks if mark.key in keys]
+    return [replace(mark, key=beside(name.backup, mark.key)) for mark in marks if mark.key in keys]
 
 
 def still_there(store: Readable, marks: Iterable[EndedMark]) -> list[EndedMark]:
