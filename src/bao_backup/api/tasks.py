@@ -17,6 +17,7 @@ from bao_backup.core.errors.base import error_type_of
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.text import count_in_words
+from bao_backup.executor.destination import destination_of
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.executor.tasks.copy import CopyOrder
 from bao_backup.executor.tasks.prune import PruneOrder
@@ -46,7 +47,7 @@ def copy(
         raise ConfigurationError(doing, why, hint="open the second catalogue with this prefix and cluster")
     if since is not None and since.tzinfo is None:
         raise ConfigurationError(doing, "`since` has no time zone")
-    order = CopyOrder(selected, into.target, Selection(since=since))
+    order = CopyOrder(selected, destination_of(selected, into.target), Selection(since=since))
     with operation(progress) as context:
         done = COPY.run(order, context)
         for warning in done.warnings:

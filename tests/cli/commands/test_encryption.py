@@ -252,7 +252,6 @@ def test_no_document_stores_plaintext_by_accident(command, world, anna, ben):
     """Nor does it need a private key to copy."""
     typo = anna._replace(recipient=anna.recipient[:-1] + ("q" if anna.recipient[-1] != "q" else "p"))
     for people, backup in (
-        ([anna], {"secondaryTargets": [{"name": "off", "fallback": True, "target": place(world, "off")}]}),
         ([anna], {"secondaryTargets": [{"name": "off", "target": place(world, "off", ben)}]}),
         ([anna], {"copy": {"schedule": "@daily", "target": place(world, "off", anna, ben)}}),
         ([typo], {}),

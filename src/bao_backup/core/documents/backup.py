@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
+from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.core.documents.retention import RetentionSpec
 from bao_backup.core.documents.schema.checks import TextRule, check_age, check_object_name, check_schedule
 from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
@@ -240,6 +241,18 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         yield from super().faults()
         yield from clashes(self.target, self.copy, self.secondary_targets)
         yield from encryption_faults(self.target, self.copy, self.secondary_targets)
+
+    def canonical(self) -> Self:
+        """The same with the recipients of the primary target in each target that names none."""
+        copy = self.copy
+        return replace(
+            self,
+            copy=replace(copy, target=with_recipients(copy.target, self.target)) if copy else None,
+            secondary_targets=tuple(
+                replace(secondary, target=with_recipients(secondary.target, self.target))
+                for secondary in self.secondary_targets
+            ),
+        )
 
     @property
     def secondaries(self) -> tuple[SecondaryTarget, ...]:

@@ -84,18 +84,13 @@ def clashes(
 def encryption_faults(
     primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
 ) -> Iterator[tuple[str, str]]:
-    """The same for each target that would get plaintext, or whose copies would need a private key."""
+    """The same for each target whose copies would need a private key."""
     if primary is None or not primary.recipients:
         return
-    others = [
-        (f"secondaryTargets[{n}]", each.target, each.fallback) for n, each in enumerate(secondaries) if each
-    ]
-    for field, target, fallback in (*others, ("copy", copy.target if copy else None, False)):
+    others = [(f"secondaryTargets[{n}]", each.target) for n, each in enumerate(secondaries) if each]
+    for field, target in (*others, ("copy", copy.target if copy else None)):
         if target and target.recipients and set(target.recipients) != set(primary.recipients):
             why = "encrypted backups are copied byte for byte, and other recipients would need a private key"
-            yield f"{field}.target.encryption", f"expected the recipients of the primary target: {why}"
-        elif target and fallback and not target.recipients:
-            why = "without them, this fallback would store plaintext"
             yield f"{field}.target.encryption", f"expected the recipients of the primary target: {why}"
 
 

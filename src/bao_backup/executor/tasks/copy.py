@@ -34,10 +34,11 @@ from bao_backup.flows.catalog.copy import (
     missing_copies,
     missing_statements,
 )
+from bao_backup.flows.catalog.copy_recipients import recipient_warnings
 from bao_backup.flows.catalog.holds.losses import pass_on_marks, with_shrunk
 from bao_backup.flows.catalog.holds.release import pass_on_releases
 from bao_backup.flows.catalog.sharing import describe_sharing
-from bao_backup.flows.catalog.verify import VerifiedBackup
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.impatient import open_impatiently
 from bao_backup.flows.transfer.pipeline import limited
@@ -171,6 +172,8 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
     if interrupted is None:
         held = tuple(pass_on_releases(selected.store, second.store, copies, selected.trusted, context))
         held += tuple(pass_on_marks(selected.store, second.store, selected.prefix, planned.backups))
+    copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
+    held += tuple(recipient_warnings(second.store, target.recipients, wanted, copies, copied, context))
     done = {each.key for each in verdicts}
     left = sum(backup.key not in done for backup in late)
     error = _explained(interrupted, second, left)

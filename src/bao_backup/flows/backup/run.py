@@ -39,9 +39,9 @@ from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.early_end import explain_early_end
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import encrypted
 from bao_backup.flows.transfer.digest import BackgroundDigest
-from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited, transfer
+from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited
+from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Bao, Store
 from bao_backup.ports.bao import CheckedSnapshot
 
@@ -191,14 +191,10 @@ class BackupFlow:
         self._stream_started = self._context.clock.now()
         with closing(stream), self._context.cancellation.closing(stream.close):
             self._context.reporter.report(f"streaming into {self._store.location}/{self._settings.key}")
-            chunks = encrypted(self._proven(stream), self._settings.target.recipients)
-            stored, contents = transfer(
-                self._store,
-                self._settings.key,
-                chunks,
-                self._context.cancellation,
-                self._retry.abort,
-                self._limit(),
+            recipients = self._settings.target.recipients
+            writer = SnapshotWriter(self._store, recipients, self._context, self._limit())
+            stored, contents = writer.write_stream(
+                self._settings.key, self._proven(stream), self._retry.abort
             )
         stored = self._own.check(stored, stored_as(contents))
         self._own.warnings += stream.leader_check.warnings

@@ -17,7 +17,6 @@ from bao_backup.core.catalog.names import (
     parse_attestation_key,
     plain_key,
     receipt_key,
-    stored_key,
 )
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt, encode_receipt
 from bao_backup.core.errors.base import InternalError
@@ -53,8 +52,8 @@ from bao_backup.flows.catalog.verify import (
     verdicts_of,
 )
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import encrypted
-from bao_backup.flows.transfer.pipeline import Limit, Proven, transfer_with_restarts
+from bao_backup.flows.transfer.pipeline import Limit, Proven
+from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Store
 
 #: Statements about the stored bytes. They do not hold for a copy.
@@ -134,12 +133,11 @@ class CopyFlow:
         recorder: Recorder | None = None,
         recipients: tuple[str, ...] = (),
     ) -> None:
-        self._recipients = recipients
+        self._writer = SnapshotWriter(copies, recipients, context, limit)
         self._source = source
         self._copies = copies
         self._context = context
         self._trusted = trusted
-        self._limit = limit
         self._recorder = recorder
 
     def sweep(self, prefix: str) -> None:
@@ -245,12 +243,12 @@ class CopyFlow:
         if self._trusted:
             signer_of(self._source, receipt, self._trusted)
         statements = (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown)
-        if self._recipients and not receipt.encryption:
+        if self._writer.recipients and not receipt.encryption:
             self._encrypt(receipt, statements)
         else:
             there = self._head_of_copy(key)
             if there is None or not self._confirm(receipt, there):
-                self._send(receipt, key, ())
+                self._send(receipt)
                 # The object that it replaced may be recorded as damaged.
                 if there is not None:
                     self._confirm_sent(receipt)
@@ -259,13 +257,12 @@ class CopyFlow:
             self._write(receipt_key(key), body)
         return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
 
-    def _send(self, receipt: Receipt, key: str, recipients: tuple[str, ...]) -> tuple[Stored, Contents]:
+    def _send(self, receipt: Receipt) -> tuple[Stored, Contents]:
         self._context.reporter.report(
             f"copying {self._source.location}/{receipt.key} to {self._copies.location}"
         )
-        return transfer_with_restarts(
-            self._copies, key, lambda: encrypted(self._read(receipt), recipients), self._context, self._limit
-        )
+        write = self._writer.write_ciphertext if receipt.encryption else self._writer.write
+        return write(receipt.key, lambda: self._read(receipt))
 
     def _confirm_sent(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
         if not self._confirm(receipt, self._copies.head(receipt.key), *ruled_out):
@@ -273,7 +270,7 @@ class CopyFlow:
 
     def _encrypt(self, original: Receipt, statements: Iterable[str]) -> None:
         """No two encryptions are alike. So an object that is there is replaced, and its receipt with it."""
-        key = stored_key(original.key, encrypted=True)
+        key = self._writer.key_for(original.key)
         there, earlier = self._head_of_copy(key), self._head_of_copy(receipt_key(key))
         if earlier is not None:
             if read_receipt(self._copies, key).before_encryption() != original:
@@ -281,7 +278,7 @@ class CopyFlow:
             copy = self._open(self._copies, key) if there else None
             if copy and (damaged := damage_inside(copy)) and damaged.reason != DecryptedDiffersError.reason:
                 raise still_bad(copy, damaged)
-        sent, contents = self._send(original, key, self._recipients)
+        sent, contents = self._send(original)
         own = original.of_object(contents)
         for name in statements:
             self._copy_statement(name, key)

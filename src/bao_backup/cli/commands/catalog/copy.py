@@ -16,8 +16,9 @@ from bao_backup.cli.selection.cluster import (
     secrets_beside,
     selection_options,
 )
+from bao_backup.cli.selection.destination import open_destination
 from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients
-from bao_backup.cli.selection.target import SelectedBackups, open_target, select_backups
+from bao_backup.cli.selection.target import SelectedBackups, select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -84,13 +85,7 @@ def copy_command(
         selected = select_backups(source)
         if into is not None and (":" in into or "/" in into or selected.spec is None):
             check_same_keys(selected, into)
-            return CopyOrder(
-                selected,
-                open_target(
-                    ClusterSelection(target=into, credentials=into_credentials, recipients=source.recipients)
-                ),
-                selection,
-            )
+            return CopyOrder(selected, open_destination(source, selected, into, into_credentials), selection)
         refuse_recipients(source)
         if into_credentials is not None:
             hint = "give --into URL, or put the target's Secret into the folder of --secrets"

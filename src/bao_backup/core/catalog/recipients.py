@@ -1,0 +1,60 @@
+"""Says where copies differ from what the recipients of their target promise."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.catalog.selection import newest_good
+from bao_backup.core.text import count_in_words
+
+#: An RSA key has hundreds of characters, and a result has room for few warnings. An age key fits.
+_MAX_SHOWN = 62
+
+
+def describe_other_recipients(
+    wanted: Sequence[str], copies: Mapping[str, Collection[str]], location: str
+) -> Iterator[str]:
+    """Warnings about encrypted copies that a recipient of their target cannot open.
+
+    Args:
+        wanted: the recipients of the target.
+        copies: each copy's key -> the recipients in its receipt; none if they are not known.
+        location: of the target, for people.
+    """
+    lacking: dict[tuple[str, ...], list[str]] = {}
+    for recipient in wanted:
+        if keys := tuple(key for key, actual in copies.items() if actual and recipient not in actual):
+            lacking.setdefault(keys, []).append(recipient)
+    total = count_in_words(len(copies), "encrypted backup")
+    for keys, recipients in lacking.items():
+        yield (
+            f"{_name(recipients)} cannot open {len(keys)} of {total} in {location}, such as {max(keys)}: a"
+            " backup that is encrypted already is copied as it is. Keep the earlier identities;"
+            " bao-backup show KEY names the recipients"
+        )
+    if unknown := [key for key, actual in copies.items() if not actual]:
+        yield (
+            f"it is not known whether {_name(wanted)} can open {len(unknown)} of {total} in {location},"
+            f" such as {max(unknown)}: no readable receipt names the recipients. Keep the earlier identities"
+        )
+
+
+def describe_plain_copies(
+    copied: Collection[str], backups: Sequence[StoredBackup], location: str
+) -> Iterator[str]:
+    """A warning if older plain backups were copied as they are, although the newest backup is encrypted."""
+    plain = sum(not is_encrypted(key) for key in copied)
+    if plain and any(is_encrypted(backup.key) for backup in newest_good(backups)):
+        yield (
+            f"{count_in_words(plain, 'older backup')} went to {location} in plaintext, although the newest"
+            " one is encrypted: no recipients are named for that target. Name them to encrypt such copies"
+        )
+
+
+def _name(recipients: Sequence[str]) -> str:
+    first = recipients[0]
+    shown = first if len(first) <= _MAX_SHOWN else f"{first.partition(' ')[0]} ...{first[-24:]}"
+    more = len(recipients) - 1
+    return f"{shown} and {count_in_words(more, 'other recipient')}" if more else shown

@@ -1,0 +1,54 @@
+"""Compares the copies in a target with its recipients. Encrypted backups are copied byte for byte."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import is_encrypted, plain_key
+from bao_backup.core.catalog.recipients import describe_other_recipients, describe_plain_copies
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.flows.catalog.concurrent import concurrently
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Store
+
+
+def recipient_warnings(
+    store: Store,
+    recipients: Sequence[str],
+    backups: Sequence[StoredBackup],
+    copies: Sequence[StoredBackup],
+    copied: Collection[str],
+    context: RunContext,
+) -> Iterator[str]:
+    """Warnings about the copies of `backups`, whether this run or an earlier one has made them.
+
+    Args:
+        store: the target of the copies.
+        recipients: those of that target.
+        backups: the selected originals, newest first.
+        copies: what the target held before this run.
+        copied: the keys of the originals that this run has copied.
+        context: of the run.
+    """
+    if not recipients:
+        yield from describe_plain_copies(copied, backups, store.location)
+        return
+    selected = {plain_key(backup.key) for backup in backups}
+    earlier = (copy.key for copy in copies if copy.good and plain_key(copy.key) in selected)
+
+    def recipients_of(key: str) -> tuple[str, ...] | None:
+        if context.cancellation.peek() is not None:
+            return ()
+        try:
+            return read_receipt(store, key).recipients
+        except ObjectNotFoundError:
+            return None  # retention has deleted it since the LIST
+        except (StorageError, VerificationError):
+            return ()
+
+    found = concurrently(recipients_of, sorted(filter(is_encrypted, {*copied, *earlier})))
+    there = {key: actual for key, actual in found.items() if actual is not None}
+    yield from describe_other_recipients(recipients, there, store.location)

@@ -1,0 +1,48 @@
+"""Writes snapshots into a target. Backups, safety backups, copies and resealed copies all pass here."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from bao_backup.core.catalog.names import is_encrypted, stored_key
+from bao_backup.core.errors.base import InternalError
+from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import encrypted
+from bao_backup.flows.transfer.pipeline import Limit, Proven, transfer, transfer_with_restarts
+from bao_backup.ports import Store
+
+
+@dataclass(frozen=True)
+class SnapshotWriter:
+    """Stores snapshots, encrypted if the target has recipients. Each method raises as `transfer`."""
+
+    store: Store
+    #: Those of the resolved target: see `core/documents/recipients.py`.
+    recipients: tuple[str, ...]
+    context: RunContext
+    limit: Limit | None = None
+
+    def key_for(self, key: str) -> str:
+        """The key that a plain snapshot gets in this target."""
+        return stored_key(key, encrypted=bool(self.recipients))
+
+    def write_stream(self, key: str, snapshot: Proven, grace: float) -> tuple[Stored, Contents]:
+        """Store a plain snapshot that can be read only once, at `key_for(key)`."""
+        chunks = encrypted(snapshot, self.recipients)
+        return transfer(self.store, self.key_for(key), chunks, self.context.cancellation, grace, self.limit)
+
+    def write(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
+        """Store a plain snapshot that can be read again, at `key_for(key)`."""
+        return self._upload(self.key_for(key), lambda: encrypted(read(), self.recipients))
+
+    def write_ciphertext(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
+        """Store an encrypted backup byte for byte. Other recipients would need a private key."""
+        if not is_encrypted(key):
+            raise InternalError(f"write {key}", "only an encrypted backup is stored as it is")
+        return self._upload(key, read)
+
+    def _upload(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
+        return transfer_with_restarts(self.store, key, read, self.context, self.limit)
