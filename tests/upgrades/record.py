@@ -11,17 +11,19 @@ import sqlite3
 import subprocess
 import sys
 import tempfile
+import time
 from contextlib import closing
 from pathlib import Path
 
 from tests.cli.world import World, plain_environment
 from tests.deploy.rendering import call_helm
+from tests.harness.age import person
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, program
 from tests.harness.process import wait_until
 from tests.harness.receivers import Hook
 from tests.project.tree import ROOT
-from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS
+from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS, several_targets
 
 from bao_backup.cli.main import main as todays_program
 
@@ -135,6 +137,8 @@ class Recording:
             self.leave_findings_open()
         (self.out / "list.json").write_text(self.run("list", "--output", "json", *self.config))
         shutil.copytree(world.target, self.out / "bucket")
+        if self.has("discard"):
+            self.use_several_targets(server)
         if (self.tree / "tests/core/run/test_releases.py").exists():
             (self.out / "settings.json").write_text(self.python("-c", PRINT_SETTINGS))
 
@@ -181,6 +185,41 @@ class Recording:
         (self.out / "troubled/findings.jsonl").write_bytes(findings)
         shutil.copy(state / "notifications.json", self.out / "troubled")
         copy_database(state, self.out / "troubled")
+
+    def use_several_targets(self, server):
+        """Encrypted copies, a fallback's backup, a hold in each target, an `unpin`, and a history."""
+        folder = self.world.folder / "targets"
+        primary, spare, offsite = (folder / name for name in ("primary", "spare", "offsite"))
+        for target in (primary, spare, offsite):
+            target.mkdir(parents=True)
+        encryption = {"recipients": [person(self.out / "identity.txt").recipient]}
+        self.world.configure(several_targets(self.world, folder, encryption))
+
+        def back_up():
+            time.sleep(1)  # keys have whole seconds
+            return json.loads(self.run("backup", *self.config, "--output", "json"))["key"]
+
+        for number in range(12):
+            server.write_secret(f"later/{number}", {"number": str(number)})
+        pruned = back_up()
+        self.run("pin", pruned, *self.config)
+        damaged = back_up()
+        self.run("unpin", pruned, *self.config)
+        back_up()
+        (primary / damaged).write_bytes((primary / damaged).read_bytes()[:-1])
+        self.run("verify", damaged, "--target-name", "primary", *self.config, code=6)
+        self.run("discard", damaged, "--yes", "--target-name", "primary", *self.config)
+        self.run("prune", "--max-count", "1", "--target-name", "primary", *self.config)
+        primary.rename(folder / "away")
+        back_up()
+        (folder / "away").rename(primary)
+        for number in range(12):
+            server.ask("DELETE", f"secret/later/{number}")
+        back_up()
+        shutil.copytree(folder, self.out / "targets")
+        for target in (primary, spare, offsite):
+            listing = self.run("list", "--target", target.as_uri(), "--output", "json")
+            (self.out / "targets" / f"{target.name}.json").write_text(listing)
 
     def package_chart(self):
         """Keep the chart as Helm packages it."""

@@ -35,6 +35,19 @@ def unpack(commit, world):
         shutil.copy(RELEASES / commit / "state.db", world.folder / "state")
 
 
+def several_targets(world, folder, encryption):
+    """A document with the folders `primary`, `spare` (a fallback) and `offsite` (encrypted) in `folder`."""
+
+    def place(name):
+        return {"provider": "file", "path": str(folder / name)}
+
+    secondaries = [
+        {"name": "spare", "fallback": True, "target": place("spare")},
+        {"name": "offsite", "target": place("offsite") | {"encryption": encryption}},
+    ]
+    return world.document(target=place("primary"), secondaryTargets=secondaries)
+
+
 def lost(written, read, path="$"):
     """The paths of all values that were written, and are missing or different in what is read today."""
     if isinstance(written, dict) and isinstance(read, dict):

@@ -27,6 +27,9 @@ FORMATS = {
     "pin 1": ("559745f8", "bucket/*/*/*.pinned-*"),
     "notification ledger 1": ("3053ac73", "troubled/notifications.json"),
     "findings.jsonl": ("3053ac73", "troubled/findings.jsonl"),
+    "history 1": ("d77a645b", "targets/primary/*/*/history/*.snap.json"),
+    "unpinned 1": ("d77a645b", "targets/primary/*/*/*.unpinned-*"),
+    ".snap.age": ("d77a645b", "targets/offsite/*/*/*.snap.age"),
 }
 every_target = pytest.mark.parametrize("commit", having("bucket"))
 
