@@ -5,10 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from msgspec.structs import replace
 from tests.core.reconcile.backup.results import retention
 from tests.core.reconcile.backup.test_upkeep import end
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, MINUTE, SECOND, World, at
 
+from bao_backup.core.documents.status import FinishedUpkeep, TargetStatus, UpkeepStatus
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Health
 from bao_backup.core.schedule.expiry import Expiry
@@ -225,6 +227,27 @@ def test_work_that_never_ran(changes, code, days):
     world = World(schedule="@yearly", **changes)
     world.settle()
     assert (codes(world, MIDNIGHT + days * DAY), codes(world, MIDNIGHT + (days + 1) * DAY)) == ([], [code])
+
+
+def test_a_copy_after_every_backup_is_due_by_the_backups():
+    """Not by their schedule: a backup that was never taken needs no copy, and a manual one does."""
+    backup = {"schedule": "@yearly", "secondaryTargets": [{"name": "second", "target": {"bucket": "second"}}]}
+    world = World(**backup)
+    world.settle()
+    copied = UpkeepStatus(
+        last=FinishedUpkeep(name="copy", finished_at=MIDNIGHT, outcome="Passed"),
+        last_success_time=MIDNIGHT,
+        last_backup_count=1,
+    )
+    targets = (TargetStatus(name="second", copy=copied),)
+
+    def found(count, days):
+        status = replace(
+            world.status, last_backup_time=MIDNIGHT, successful_backups=count, secondary_targets=targets
+        )
+        return [finding.code for finding in assess(world.document, status, MIDNIGHT + days * DAY).findings]
+
+    assert (found(1, 400), found(2, 1), found(2, 2)) == (["BackupOverdue"], [], ["CopyOverdue"])
 
 
 def test_scrubs():

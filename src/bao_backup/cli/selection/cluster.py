@@ -260,6 +260,13 @@ def open_document(config: Path, cluster: str | None) -> AbstractContextManager[O
     return _parsed(named[_choose(cluster, list(named), config)])
 
 
+def open_documents(config: Path, cluster: str | None) -> Iterator[AbstractContextManager[OpenBaoCluster]]:
+    """As `open_document` for the named cluster, or else for each one. The files are searched once."""
+    if cluster:
+        return iter([open_document(config, cluster)])
+    return map(_parsed, _clusters_in(config).values())
+
+
 def name_and_receivers(config: Path, cluster: str | None) -> tuple[str, tuple[str, ...]]:
     """NAMESPACE/NAME of the selected document, and the receivers that it chose. It need not be valid."""
     named = _clusters_in(config)

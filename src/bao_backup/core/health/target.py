@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
@@ -16,16 +16,20 @@ from bao_backup.core.catalog.selection import (
     describe_newer,
     encryption_stopped,
 )
-from bao_backup.core.documents.secondary import PRIMARY, SecondaryTarget
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.health.copies import CopyRules, OverdueCopy, copy_rules, overdue_copies
 from bao_backup.core.health.finding import Code, Finding, found, worst_first
 from bao_backup.core.health.objectives import Subject, judge_objectives
 from bao_backup.core.health.remedies import remedy_of_damage
-from bao_backup.core.text import duration_in_words, time_in_words
+from bao_backup.core.schedule.cron import Schedule
+from bao_backup.core.text import count_in_words, duration_in_words, time_in_words
 
 _OF_COPIES = {Code.SCRUB_FAILED, Code.ENCRYPTION_STOPPED}
 _LOOK = "look at the manager and its last runs; bao-backup list shows the backups and their states"
+_VERIFY = "bao-backup verify --all records the damage, and the next copy repairs a secondary target"
 
 
 def target_findings(
@@ -66,53 +70,129 @@ def target_findings(
 
 
 class SeenTarget(NamedTuple):
-    """What one target holds: the first arguments of `target_findings`."""
+    """What one target holds. The first three are the arguments of `target_findings`."""
 
     backups: Sequence[StoredBackup]
     newest: StoredBackup | None
     refused: Sequence[str]
+    #: A line for each older backup whose receipt names another size.
+    wrong_sizes: Sequence[str] = ()
 
 
 def findings_across(
     seen: Mapping[str, SeenTarget | BaoBackupError],
-    secondaries: Sequence[SecondaryTarget],
-    max_age: timedelta,
+    spec: BackupSpec | None,
+    max_age: timedelta | None,
     now: datetime,
 ) -> tuple[StoredBackup | None, tuple[Finding, ...]]:
     """The newest backup of the primary and the fallback targets, and what is wrong with any target.
 
-    Raises the error of a silent one among them if the others have no fresh backup: it may have one.
+    Args:
+        seen: the answer of each target, by its name.
+        spec: the document's. None: there is only the primary target.
+        max_age: how old the newest backup may be. None: as the document's objective or schedule says.
+        now: the time.
+
+    Raises the error of a silent primary or fallback target if the others have no fresh backup: it may have
+    one.
     """
-    trusted = {name: seen[name] for name in (PRIMARY, *(each.name for each in secondaries if each.fallback))}
-    answered = {name: each for name, each in seen.items() if isinstance(each, SeenTarget)}
-    own = {name: target_findings(*each, max_age, now) for name, each in answered.items()}
-    late = {name for name in own if any(each.code is Code.BACKUP_OVERDUE for each in own[name])}
-    backups = {name: each.newest for name, each in answered.items() if name in trusted and each.newest}
+    trusted = {name: seen[name] for name in (PRIMARY, *(spec.fallback_names if spec else ()))}
+    answered = {name: held for name, held in seen.items() if isinstance(held, SeenTarget)}
+    backups = {name: held.newest for name, held in answered.items() if name in trusted and held.newest}
     best = max(backups, key=lambda name: backups[name].taken, default=PRIMARY)
+    newest = backups.get(best)
+    max_age = max_age or _max_age_of(spec, newest, now)
+    own = {name: target_findings(*held[:3], max_age, now) for name, held in answered.items()}
+    late = {name for name in own if any(each.code is Code.BACKUP_OVERDUE for each in own[name])}
     silent = next((each for each in trusted.values() if isinstance(each, BaoBackupError)), None)
     if silent is not None and (best in late or best not in own):
         raise silent
     findings = [each for each in own[best] if each.code is Code.BACKUP_OVERDUE]
-    for name, some in own.items():
-        others = (each for each in some if each.code is not Code.BACKUP_OVERDUE)
+    for name, held in answered.items():
+        others = [each for each in own[name] if each.code is not Code.BACKUP_OVERDUE]
         # Copies may be archived, and a mark that a backup has shrunk travels with it.
-        others = (each for each in others if name in {PRIMARY, best} or each.code in _OF_COPIES)
+        others = [each for each in others if name in {PRIMARY, best} or each.code in _OF_COPIES]
+        rules = copy_rules(spec, name, now) if spec and spec.secondaries else None
+        originals = _originals(name, {source: answered[source] for source in trusted if source in answered})
+        overdue = overdue_copies(originals, held.backups, rules, max_age, now) if rules else []
+        if not any(each.code is Code.SCRUB_FAILED for each in others):
+            others += _damage(held, overdue, rules, now)
         findings += (each if name == PRIMARY else replace(each, subject=name) for each in others)
-    newest, first = backups.get(best), seen[PRIMARY]
+        if overdue:
+            findings.append(_lacks_copies(name, overdue))
+        elif (
+            rules
+            and rules.schedule is None
+            and name in late
+            and name != PRIMARY
+            and PRIMARY in own.keys() - late
+        ):
+            why = f"the target {name} has no good backup of the last {duration_in_words(max_age)}"
+            findings.append(found(Code.COPY_OVERDUE, now, why, subject=name))
+    findings += _failing_targets(seen, best, newest, now)
+    return newest, worst_first(findings)
+
+
+def _max_age_of(spec: BackupSpec | None, newest: StoredBackup | None, now: datetime) -> timedelta:
+    """How old the newest backup may become by the document, as a manager judges it."""
+    assert spec is not None  # noqa: S101 - without a document, the caller has an age
+    done = BackupStatus(last_backup_time=newest.taken if newest else None)
+    schedule = Schedule.parse(spec.schedule, spec.time_zone)
+    objective = judge_objectives(spec, schedule, done, now)[Subject.BACKUP]
+    jitter = timedelta(seconds=spec.jitter_seconds if objective.by_schedule else 0)
+    return objective.deadline.max_age + jitter
+
+
+def _originals(name: str, trusted: Mapping[str, SeenTarget]) -> list[StoredBackup]:
+    """The backups that are copied to this target, newest first."""
+    return list(trusted[PRIMARY].backups) if name != PRIMARY and PRIMARY in trusted else []
+
+
+def _damage(
+    held: SeenTarget, overdue: Sequence[OverdueCopy], rules: CopyRules | None, now: datetime
+) -> Iterator[Finding]:
+    """The finding about a target's older backups that are damaged or lost, and that no copy will replace."""
+    replaced = {plain_key(copy.backup.key) for copy in overdue}
+    window = rules.window if rules else None
+    broken = [
+        backup
+        for backup in held.backups
+        # Beyond `maxAge`, a target deletes by its own rules, and may leave receipts behind.
+        if backup.damaged or (backup.lost and (window is None or now - backup.taken <= window))
+        if plain_key(backup.key) not in replaced
+    ]
+    if broken:
+        more = f"; so are {len(broken) - 1} more" if len(broken) > 1 else ""
+        why = f"{broken[0].key} is damaged or lost{more}"
+        yield found(Code.SCRUB_FAILED, broken[0].taken, why, remedy=remedy_of_damage(why))
+    elif held.wrong_sizes:
+        yield found(Code.SCRUB_FAILED, now, held.wrong_sizes[0], remedy=_VERIFY)
+
+
+def _lacks_copies(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
+    names = [copy.backup.key.rpartition("/")[2] for copy in overdue]
+    which = names[0] if len(names) == 1 else f"the newest is {names[0]}"
+    why = f"the target {name} has no good copy of {count_in_words(len(names), 'backup')}: {which}"
+    since = min(copy.since for copy in overdue)
+    remedy = f"run bao-backup copy --into {name} with the cluster's document; it says why if it fails"
+    return found(Code.COPY_OVERDUE, since, why, remedy=remedy, subject=name, causes=names)
+
+
+def _failing_targets(
+    seen: Mapping[str, SeenTarget | BaoBackupError], best: str, newest: StoredBackup | None, now: datetime
+) -> Iterator[Finding]:
+    """The targets that did not answer, and a primary one that did not take the last backup."""
+    first = seen[PRIMARY]
     if isinstance(first, BaoBackupError):
         why = f"the primary target did not answer; {first.reason}: {first.message}"
-        findings.append(found(Code.PRIMARY_TARGET_FAILING, now, why, reason=first.reason))
+        yield found(Code.PRIMARY_TARGET_FAILING, now, why, reason=first.reason)
     elif newest is not None and plain_key(newest.key) not in {plain_key(each.key) for each in first.backups}:
         why = f"the last backup is in the target {best}, and not in the primary one"
-        findings.append(found(Code.PRIMARY_TARGET_FAILING, newest.taken, why, remedy=_LOOK))
-    for each in secondaries:
-        if isinstance(error := seen[each.name], BaoBackupError):
-            why = f"the target {each.name} did not answer; {error.reason}: {error.message}"
-            findings.append(found(Code.COPY_FAILED, now, why, reason=error.reason, subject=each.name))
-        elif each.name in late and not each.schedule and PRIMARY in own.keys() - late:
-            why = f"the target {each.name} has no good backup of the last {duration_in_words(max_age)}"
-            findings.append(found(Code.COPY_OVERDUE, now, why, subject=each.name))
-    return newest, worst_first(findings)
+        yield found(Code.PRIMARY_TARGET_FAILING, newest.taken, why, remedy=_LOOK)
+    for name, error in seen.items():
+        if name != PRIMARY and isinstance(error, BaoBackupError):
+            why = f"the target {name} did not answer; {error.reason}: {error.message}"
+            yield found(Code.COPY_FAILED, now, why, reason=error.reason, subject=name)
 
 
 def _overdue(

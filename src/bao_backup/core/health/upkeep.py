@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple
 
+from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
-from bao_backup.core.health.deadlines import upkeep_deadline
+from bao_backup.core.health.deadlines import UPKEEP_GRACE, upkeep_deadline
 from bao_backup.core.health.finding import Code, Finding, failure, found
 from bao_backup.core.health.objectives import SUBJECT_OF_TASK, Objective, Subject
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, kinds_of
@@ -40,11 +41,23 @@ def upkeep_findings(
         if not kind.target and (subject := SUBJECT_OF_TASK.get(kind.task)) and subject in objectives:
             findings.overdue.append(_overdue(kind, subject, objectives[subject], scheduled=spec is not None))
         elif spec is not None:
-            expected = Objective(
-                known.last_success_time, upkeep_deadline(spec, backup.time_zone, known, begun)
-            )
+            deadline = upkeep_deadline(spec, backup.time_zone, known, begun)
+            if kind.task is Task.COPY and spec.every_successful_backups:
+                if (stored := _uncopied_backup_time(status, known)) is None:
+                    continue
+                # A manual backup needs its copy, too, long before the next slot.
+                deadline = deadline._replace(end=min(deadline.end, stored + UPKEEP_GRACE))
+            expected = Objective(known.last_success_time, deadline)
             findings.overdue.append(_overdue(kind, kind.words, expected, scheduled=True))
     return findings
+
+
+def _uncopied_backup_time(status: BackupStatus, copy: UpkeepStatus) -> datetime | None:
+    """The time of the last backup, unless there is none, or a copy that began after it has succeeded."""
+    succeeded = copy.active is None and copy.last is not None and copy.last.outcome == "Passed"
+    return (
+        None if succeeded and copy.last_backup_count >= status.successful_backups else status.last_backup_time
+    )
 
 
 def _overdue(kind: Upkeep, what: str, objective: Objective, *, scheduled: bool) -> Finding:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -17,24 +18,23 @@ from msgspec.structs import replace
 
 from bao_backup.blocking import within
 from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
-from bao_backup.cli.commands.manager.health_targets import ask_all_targets
+from bao_backup.cli.commands.manager.health_targets import ask_targets, watched_clusters
 from bao_backup.cli.program import as_our_error
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
-from bao_backup.cli.selection.target import select_every_cluster
 from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.unmanaged import retirement_hint
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding, Severity, worst_of
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.target import target_findings
+from bao_backup.core.health.target import SeenTarget, findings_across
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import age_in_words, count_in_words
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.concurrent import concurrently
-from bao_backup.flows.catalog.find import find_newest
 from bao_backup.flows.catalog.unmanaged import cluster_id_of
 from bao_backup.ports import Store
 from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
@@ -43,6 +43,7 @@ EPILOG = """\b
 Examples:
   bao-backup health
   bao-backup health --kubernetes --namespace team-a --output json
+  bao-backup health --config clusters.yaml
   bao-backup health --target s3://backups/team-a --max-age 26h
 
 \b
@@ -101,13 +102,14 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
 @click.option(
     "--max-age",
     metavar="DURATION",
-    help="Ask no manager, only the target: a good backup must be at most this old, e.g. 26h.",
+    help="Ask no manager, only the targets: a good backup must be at most this old, e.g. 26h. Default with"
+    " --config: what the document's objective or schedule allows.",
 )
 @click.option(
     "--retired",
     multiple=True,
     metavar="[NAMESPACE/]NAME",
-    help="With --max-age: expect no backups of this renamed or shut down cluster. Repeatable.",
+    help="When targets are asked: expect no backups of this renamed or shut down cluster. Repeatable.",
 )
 @click.option(
     "--timeout",
@@ -136,16 +138,17 @@ def health_command(
 ) -> int:
     """Say in one line whether all clusters are backed up, for monitoring and cron.
 
-    It asks the manager, and a manager that does not run is critical. With --max-age it asks only the target.
-    There, a backup does not count if it is recorded as damaged, lacks its receipt, or is dated in the future.
-    A fallback target's backup counts, and a target that fails is a warning.
+    It asks the manager, and a manager that does not run is critical. With --max-age or --config it asks only
+    the targets. There, a backup does not count if it is recorded as damaged, lacks its receipt, or is dated
+    in the future. A fallback target's backup counts. A target that fails, or lacks a copy that is due, is a
+    warning.
     """
     now = datetime.now(UTC)
     try:
         ask = partial(_ask, max_age, retired, state, manager, namespaces, source, now, timeout=timeout)
         of_manager, clusters = within(timeout, ask)
     except TimeoutError as error:
-        whom = "the manager" if max_age is None else "the target"
+        whom = "the manager" if _asks_manager(max_age, source) else "the target"
         hint = f"check that {whom} answers, or raise --timeout"
         raise DeadlineError(f"ask {whom}", f"no answer within {timeout:g} s", hint=hint) from error
     named = [("", each) for each in of_manager]
@@ -156,6 +159,11 @@ def health_command(
         raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
     words = _describe_findings(named) if named else _describe_healthy(clusters, now)
     return _answer(output, verdict, words, of_manager, clusters)
+
+
+def _asks_manager(max_age: str | None, source: ClusterSelection) -> bool:
+    """A configuration in a variable may be meant for other commands."""
+    return max_age is None and not source.config_by_hand
 
 
 def _ask(
@@ -171,12 +179,14 @@ def _ask(
 ) -> tuple[tuple[Finding, ...], list[_Cluster]]:
     """The findings of the manager itself, and the clusters."""
     of_manager = tuple[Finding, ...]()
-    if max_age is not None:
-        _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), "--max-age asks no manager")
-        clusters = _ask_target(source, namespaces, retired, _parse_age(max_age), now, timeout)
+    if not _asks_manager(max_age, source):
+        option = "--config" if max_age is None else "--max-age"
+        _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), f"{option} asks no manager")
+        age = None if max_age is None else _parse_age(max_age)
+        clusters = _ask_target(source, namespaces, retired, age, now, timeout)
     else:
         _refuse(
-            ("target", "target_name", "config", "credentials", "trusted_keys", "retired"),
+            ("target", "target_name", "credentials", "trusted_keys", "retired"),
             "a target needs --max-age, such as 26h",
         )
         fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
@@ -233,36 +243,35 @@ def _ask_target(
     source: ClusterSelection,
     namespaces: Sequence[str],
     retired: Sequence[str],
-    max_age: timedelta,
+    max_age: timedelta | None,
     now: datetime,
     timeout: float,
 ) -> list[_Cluster]:
     """Only the caller retires a name: whoever writes to the bucket must not silence its watchdog."""
     ignored = {name if "/" in name else f"default/{name}" for name in retired}
-    clusters, listed = {}, {}
-    every = {f"{each.namespace}/{each.name}": each for each in select_every_cluster(source)}
+    started = time.monotonic()
     asked = {
-        name: each
-        for name, each in every.items()
-        if name not in ignored and (not namespaces or each.namespace in namespaces)
+        name: watched
+        for name, watched in watched_clusters(source).items()
+        if name not in ignored and (not namespaces or watched.namespace in namespaces)
     }
     # A dead target must leave time for the answer.
-    several = ask_all_targets(source, asked, max_age, now, timeout * 0.6)
-    for name, selected in asked.items():
-        if name in several:
-            newest, findings = several[name]
-        else:
-            backups = selected.backups()
-            newest, refused = find_newest(selected.store, backups, selected.trusted, now)
-            listed[name] = selected.store, backups
-            findings = target_findings(backups, newest, refused, max_age, now)
+    seen = ask_targets(asked, now, round(max(timeout - (time.monotonic() - started), 0) * 0.6, 1))
+    clusters = {}
+    for name, watched in asked.items():
+        newest, findings = findings_across(seen[name], watched.spec, max_age, now)
         clusters[name] = _Cluster(
-            namespace=selected.namespace,
-            name=selected.name,
+            namespace=watched.namespace,
+            name=watched.name,
             last_backup_time=newest.taken if newest else None,
             findings=findings,
         )
     if source.target is not None and not source.cluster:  # no document says which names are expected
+        listed = {
+            name: (asked[name].targets[PRIMARY].select().store, held.backups)
+            for name, answers in seen.items()
+            if isinstance(held := answers[PRIMARY], SeenTarget)
+        }
         _explain_ended_names(clusters, listed)
     return list(clusters.values())
 

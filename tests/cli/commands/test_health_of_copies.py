@@ -1,0 +1,240 @@
+"""`health` with a document: each target must have the copies that are due, however it is configured."""
+
+import itertools
+import os
+import shutil
+import threading
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import time_machine
+import yaml
+from pyrage import x25519
+from tests.cli.commands.test_verify import flip
+from tests.cli.world import DAY, FIRST
+
+HOUR = timedelta(hours=1)
+ENCRYPTED = {"encryption": {"recipients": [str(x25519.Identity.generate().to_public())]}}
+#: Backups are taken daily at 02:00. The first day is a Sunday.
+KINDS = {
+    "after every backup": {},
+    "scheduled": {"schedule": "0 5 * * *"},
+    "with retention": {"retention": {"maxCount": 4}},
+    "scheduled, with retention": {"schedule": "0 5 * * *", "retention": {"keepDaily": 4}},
+    "encrypted": {"target": ENCRYPTED},
+    "fallback": {"fallback": True},
+    "copy": {"name": "copy", "schedule": "0 5 * * *"},
+    "copy with maxAge": {"name": "copy", "schedule": "0 5 * * *", "maxAge": "4d"},
+}
+
+
+class Site:
+    """A primary and a second folder, and a clock that the files' times follow."""
+
+    def __init__(self, world, command, clock):
+        self.world, self.command, self.clock = world, command, clock
+        self.second, self.name = world.folder / "second", ""
+        self.second.mkdir()
+
+    def configure(self, name="second", target=None, **rules):
+        self.name = name
+        rules["target"] = {"provider": "file", "path": str(self.second), **(target or {})}
+        fields = {"copy": rules} if name == "copy" else {"secondaryTargets": [{"name": name, **rules}]}
+        self.world.configure(self.world.document(**fields))
+
+    def at(self, day, hours=0.0):
+        self.clock.move_to(FIRST + day * DAY + hours * HOUR)
+
+    def back_up(self, day, *, copy_after=None):
+        self.at(day)
+        self._dated(lambda: self.world.add(day))
+        if copy_after is not None:
+            self.at(day, copy_after)
+            self.copy()
+
+    def copy(self):
+        # Retention compares the store's clock with ours, and the disk's does not travel.
+        answer = self._dated(lambda: self.command("copy"))
+        assert answer.code == 0 or "clock" in answer.complaint
+
+    def _dated(self, work):
+        def files():
+            return {(file, file.stat().st_mtime_ns) for file in self.world.folder.rglob("*.snap*")}
+
+        before, done = files(), work()
+        now = datetime.now(UTC).timestamp()
+        for file, _ in files() - before:
+            os.utime(file, (now, now))
+        return done
+
+    def copy_of(self, day):
+        (file,) = (f for f in self.second.rglob(f"{FIRST + day * DAY:%F}*") if f.suffix in {".snap", ".age"})
+        return file
+
+    def remove(self, day):
+        for file in list(self.second.rglob(f"{FIRST + day * DAY:%F}*")):
+            file.unlink()
+
+    def findings(self, *options):
+        answer = self.command("health", "-o", "json", *options)
+        assert answer.code in {0, 1}, answer.out
+        return {
+            (finding["code"], finding.get("subject", ""))
+            for finding in answer.json["clusters"][0]["findings"]
+        }
+
+
+@pytest.fixture
+def site(world, command):
+    """It begins on the first day."""
+    with time_machine.travel(FIRST) as clock:
+        yield Site(world, command, clock)
+
+
+@pytest.fixture(params=KINDS)
+def copied(site, request):
+    """Five days of backups and copies."""
+    site.configure(**KINDS[request.param])
+    for day in range(5):
+        site.back_up(day, copy_after=3.1 if "schedule" in KINDS[request.param] else 0.1)
+    return site
+
+
+def empty(site):
+    """Delete all copies."""
+    shutil.rmtree(site.second / "default")
+
+
+def damage(site):
+    """Flip a byte of a copy, and let `verify` record it."""
+    flip(site.copy_of(2), -20)
+    assert (
+        site.command("verify", "--all").code == 6
+        or site.command("verify", "--all", "--target-name", "copy").code == 6
+    )
+
+
+@pytest.mark.parametrize(
+    "spoil",
+    [empty, lambda s: s.remove(2), lambda s: s.copy_of(2).unlink(), damage],
+    ids=["emptied", "gap", "lost", "damaged"],
+)
+def test_a_missing_copy_is_a_warning_until_it_is_made(copied, spoil):
+    """With the document's own age, or with a given one."""
+    assert copied.findings() == set()
+    spoil(copied)
+    assert copied.findings() == copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
+    assert copied.findings("--target-name", "primary") == set()
+    copied.copy()
+    assert copied.findings() == set()
+
+
+def test_a_copy_that_was_cut_off_is_found_by_its_size(copied):
+    """No reading is needed for that."""
+    os.truncate(copied.copy_of(2), copied.copy_of(2).stat().st_size // 2)
+    assert copied.findings() == {("ScrubFailed", copied.name)}
+
+
+def test_a_copy_may_be_on_its_way(copied):
+    """For an hour after the backup, or after its own slot."""
+    copied.back_up(5)
+    copied.at(5, 0.5)
+    assert copied.findings("--max-age", "26h") == set()
+    copied.at(5, 4.5)
+    assert copied.findings("--max-age", "26h") == {("CopyOverdue", copied.name)}
+
+
+def test_a_weekly_copy_is_due_when_a_manager_and_cron_would_have_made_it(site):
+    """Cron makes it with the first backup after the slot. The run begins with the newest backup."""
+    site.configure(schedule="0 5 * * 0")
+    site.back_up(0, copy_after=5)
+    for day in range(1, 9):
+        site.back_up(day, copy_after=0.1 if day == 8 else None)
+        assert site.findings() == set()
+        if day < 8:
+            site.at(day, 23)
+            assert site.findings() == set()
+    for day in range(1, 7):
+        site.remove(day)
+    assert site.findings() == set()
+    site.at(8, 1.5)
+    assert site.findings() == {("CopyOverdue", "second")}
+
+
+@pytest.mark.parametrize("kind", ["with retention", "scheduled, with retention", "copy with maxAge"])
+def test_what_a_target_does_not_keep_is_not_missing(site, kind):
+    """The primary target keeps more."""
+    site.configure(**KINDS[kind])
+    for day in range(7):
+        site.back_up(day, copy_after=3.1 if day == 6 else None)
+    site.at(6, 12)
+    assert (len(list(site.second.rglob("*.snap"))), site.findings()) == (4, set())
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        {"schedule": "0 5 * * 0", "retention": {"maxCount": 1}},
+        {"name": "copy", "schedule": "0 5 * * 0", "maxAge": "12h"},
+    ],
+    ids=str,
+)
+@pytest.mark.parametrize("primary_keeps_one", [False, True])
+def test_short_limits_do_not_hide_that_copies_have_stopped(site, rules, primary_keeps_one):
+    """Each backup is unwanted, or gone, before its own copy is overdue."""
+    site.configure(**rules)
+    site.back_up(0, copy_after=5)
+    for day in range(1, 10):
+        if primary_keeps_one:
+            shutil.rmtree(site.world.target / "default")
+        site.back_up(day)
+        site.at(day, 2)
+        if day != 8:
+            assert site.findings() == ({("CopyOverdue", site.name)} if day > 8 else set()), day
+
+
+def test_damage_that_no_copy_repairs_is_a_warning_in_any_target(site):
+    """However old the backup is."""
+    site.configure()
+    for day in range(3):
+        site.back_up(day, copy_after=0.1)
+    site.copy_of(0).unlink()
+    next(site.world.target.rglob(f"{FIRST:%F}*.snap")).unlink()
+    assert site.findings() == {("ScrubFailed", ""), ("ScrubFailed", "second")}
+
+
+def test_the_document_says_how_old_a_backup_may_be(site, world, command):
+    """By its schedule, or by its objective."""
+    site.back_up(0)
+    site.at(1, 0.5)
+    assert command("health").code == 0
+    site.at(1, 1.5)
+    assert command("health").code == 2
+    world.configure(world.document(objectives={"maxAge": "2d"}))
+    assert command("health").code == 0
+    assert "--config asks no manager" in command("health", "--kubernetes").out
+
+
+@pytest.mark.parametrize("as_folder", [False, True])
+def test_each_cluster_costs_the_same(world, command, as_folder):
+    """Counted in calls of functions."""
+
+    def calls(count):
+        place = {"provider": "file", "path": str(world.folder)}
+        documents = [
+            world.document(f"c{n}", secondaryTargets=[{"name": "b", "target": place}]) for n in range(count)
+        ]
+        config = world.folder / f"config-{count}"
+        config.mkdir()
+        for number, some in enumerate([[document] for document in documents] if as_folder else [documents]):
+            (config / f"{number}.yaml").write_text(yaml.safe_dump_all(some))
+        counter = itertools.count()
+        threading.setprofile(lambda _frame, event, _argument: event == "call" and next(counter))
+        try:
+            assert command("health", "--max-age", "1h", config=config).code == 2
+        finally:
+            threading.setprofile(None)
+        return next(counter)
+
+    calls(1)  # imports
+    assert calls(120) < 4.4 * calls(30)
