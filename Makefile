@@ -94,6 +94,7 @@ manifests: $(INSTALLED)
 	$(BIN)/python -m tests.deploy.chart_page
 	$(BIN)/python -m tests.project.commands
 	$(BIN)/python -m tests.project.fields
+	$(BIN)/python -m tests.project.findings
 	$(BIN)/python -m tests.project.metrics
 
 site: $(INSTALLED)

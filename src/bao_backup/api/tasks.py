@@ -50,8 +50,6 @@ def copy(
     order = CopyOrder(selected, destination_of(selected, into.target), Selection(since=since))
     with operation(progress) as context:
         done = COPY.run(order, context)
-        for warning in done.warnings:
-            context.reporter.report(f"warning: {warning}")
         if done.error is not None:
             raise done.error
     _raise_first_failure(doing, done.verdicts)

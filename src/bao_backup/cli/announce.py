@@ -19,6 +19,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.terminal.output import print_message, write_out
+from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
 Command = Callable[..., Any]
 _RESULT = "bao_backup.result"
@@ -41,6 +42,7 @@ def announced(name: str) -> Callable[[Command], Command]:
     def decorate(command: Command) -> Command:
         @click.option("--silent", is_flag=True, help="After a success, print only warnings: for cron.")
         @functools.wraps(command)
+        @collecting_warnings()
         def telling(*arguments: Any, notify: NotifyOptions, silent: bool, **options: Any) -> Any:
             options["quiet"] |= silent
             run = functools.partial(command, *arguments, **options)
@@ -95,7 +97,9 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         return run()
     except Exception as error:
         known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(name, error)
-        meta.setdefault(_RESULT, failed(known, started=started, finished=clock.now()))
+        meta.setdefault(
+            _RESULT, failed(known, started=started, finished=clock.now(), warnings=collected_warnings())
+        )
         raise
     finally:
         if _RESULT in meta:

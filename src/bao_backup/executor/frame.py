@@ -14,6 +14,7 @@ from bao_backup.adapters.system import keep_freed_memory
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.executor.result_file import check_folder_of, leave_result
+from bao_backup.executor.warnings import publish_warnings
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Clock, Reporter
 from bao_backup.wiring import stopped_by_signals
@@ -97,7 +98,7 @@ def run_framed(  # noqa: PLR0913 - most are keywords
             # A library in another language may raise a BaseException. The result must be written anyway.
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
             outcome = fail(known, started, clock.now())
-        outcome = outcome._replace(result=replace(outcome.result, by=current_user()))
+        outcome = outcome._replace(result=replace(publish_warnings(outcome.result), by=current_user()))
         if result_file is not None:
             leave_result(result_file, outcome.result)
     return outcome

@@ -19,6 +19,7 @@ import msgspec
 from bao_backup.blocking import within
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
 from bao_backup.terminal.table import Layout, format_table
+from bao_backup.terminal.warnings import line_to_print
 
 _COLLECTED: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
 _LOOK_SECONDS = 2.0
@@ -91,8 +92,9 @@ def discard_output() -> None:
 
 def print_message(text: str) -> None:
     """Print a message on standard error. Write errors are ignored, so that the work continues."""
-    with suppress(OSError):
-        click.echo(text, err=True)
+    if (line := line_to_print(text)) is not None:
+        with suppress(OSError):
+            click.echo(line, err=True)
 
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:

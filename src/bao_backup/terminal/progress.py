@@ -12,20 +12,21 @@ from types import TracebackType
 from bao_backup.core.text import size_in_words
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.terminal.warnings import WARNING
 
 #: Seconds between two progress lines in a log.
 LOG_EVERY = 30.0
 
 
 class LogReporter(ScopedReporter):
-    """Prints lines on standard error, for logs and pipes."""
+    """Prints lines on standard error, for logs and pipes. A quiet one prints only warnings."""
 
     def __init__(self, *, quiet: bool = False) -> None:
         self._quiet = quiet
         self._reported = time.monotonic()
 
     def report(self, message: str) -> None:
-        if not self._quiet:
+        if not self._quiet or message.startswith(WARNING):
             print_message(message)
 
     def progress(self, size: int, total: int | None = None) -> None:

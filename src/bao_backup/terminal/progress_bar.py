@@ -27,6 +27,7 @@ from rich.text import Text
 
 from bao_backup.core.text import size_in_words
 from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.terminal.warnings import line_to_print
 
 #: Seconds between two updates of the line.
 UPDATE_EVERY = 0.1
@@ -82,7 +83,8 @@ class TerminalReporter(ScopedReporter):
             self._progress.start()
 
     def report(self, message: str) -> None:
-        self._progress.console.print(message, markup=False, soft_wrap=True)
+        if (line := line_to_print(message)) is not None:
+            self._progress.console.print(line, markup=False, soft_wrap=True)
 
     def progress(self, size: int, total: int | None = None) -> None:
         now = time.monotonic()

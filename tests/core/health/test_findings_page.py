@@ -1,16 +1,8 @@
 """docs/reference/findings.md lists every code, as the program has it."""
 
-from __future__ import annotations
-
-import re
-from pathlib import Path
-
-from bao_backup.core.health.finding import CODES, Code
-
-PAGE = Path(__file__).parents[3] / "docs/reference/findings.md"
+from tests.project.findings import PAGE, page
 
 
 def test_every_code_has_its_row():
-    """In their order, with their severities."""
-    rows = re.findall(r"^\| `(\w+)` \| ([a-z, ]+) \| .+ \|$", PAGE.read_text(), re.MULTILINE)
-    assert rows == [(code, ", ".join(CODES[code].severities)) for code in Code]
+    """In their order, with severities and remedy. Add a row with the meaning, then run `make manifests`."""
+    assert PAGE.read_text() == page()

@@ -3696,6 +3696,23 @@ spec:
                     type: string
                   lastRecoveryDuration:
                     type: string
+                  runWarnings:
+                    type: array
+                    items:
+                      description: What the last run of one kind of work warned of.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        work:
+                          type: string
+                        time:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        warnings:
+                          type: array
+                          items:
+                            type: string
                   conditions:
                     type: array
                     items:

@@ -72,7 +72,8 @@ class KumaPush:
         if message.kind not in {Kind.SUCCESS, Kind.FAILURE}:
             return
         parts, up = self._endpoint.parts, message.kind is Kind.SUCCESS
-        state = {"status": "up" if up else "down", "msg": "OK" if up else message.text.partition("\n")[0]}
+        lead = message.text.partition("\n")[0]
+        state = {"status": "up" if up else "down", "msg": "OK" if up and not message.notices else lead}
         query = urlencode(dict(parse_qsl(parts.query)) | state)
         self._endpoint.ask("GET", parts._replace(query=query), "", {}, None)  # older releases take no POST
 

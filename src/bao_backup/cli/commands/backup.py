@@ -144,8 +144,6 @@ def backup_command(  # noqa: PLR0913 - one for each option
     announce(done)
     if error is not None:
         print_error(error, verbose=invocation.verbose)
-    for warning in done.warnings:
-        print_message(f"warning: {warning}")
     for expiry in done.expiries:
         if is_due(expiry, None, done.finished):
             print_message(f"warning: {expiry.describe(done.finished)}: {expiry.remedy}")

@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from bao_backup.cli.announce import announce
 from bao_backup.cli.commands.check_settings import plan_check
 from bao_backup.cli.selection.cluster import ClusterSelection, secrets_beside, selection_options
 from bao_backup.cli.selection.each_target import each_target
@@ -34,6 +35,7 @@ from bao_backup.terminal.output import (
     result_option,
 )
 from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.warnings import collecting_warnings
 from bao_backup.wiring import identities_in
 
 #: The time limit of a check, in seconds.
@@ -91,6 +93,7 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 @result_option
 @quiet_option
 @notify_options
+@collecting_warnings()
 @each_target(lambda options, _: options["manager"] is None)
 def check_command(
     *,
@@ -120,7 +123,7 @@ def check_command(
             _sum_up(found)
         return found.exit_code
     with reporter_for(quiet=quiet) as reporter:
-        (report, error), _ = run_task(
+        (report, error), ended = run_task(
             CHECK,
             lambda: plan_check(source, server, wait)._replace(
                 identities=identities_in(source.identity_files)
@@ -129,11 +132,12 @@ def check_command(
             result_file=result,
             reporter=reporter,
         )
+    announce(ended)
     _show(report, output)
     if error is not None:
         raise error
+    _warn_of_silence(source, notify, quiet=quiet)
     if not quiet:
-        _warn_of_silence(source, notify)
         _sum_up(report)
     return report.exit_code
 
@@ -161,7 +165,7 @@ def _sum_up(report: CheckReport) -> None:
         print_message(f"next, for {line.name}: {line.remedy}")
 
 
-def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions) -> None:
+def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: bool) -> None:
     """Name the receivers, and warn of wrong or missing ones. A manager's own check does not know them."""
     if source.config is None and source.target is None:
         return
@@ -172,6 +176,8 @@ def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions) -> None:
             print_message(f"warning: {receiver.message}")
         else:
             kinds.append(f"{name} ({receiver.role})")
+    if quiet:
+        return
     if kinds:
         print_message(f"receivers of notifications: {', '.join(kinds)}")
     else:

@@ -19,7 +19,6 @@ from bao_backup.executor.tasks.table import DRILL
 from bao_backup.terminal.output import (
     output_option,
     print_json,
-    print_message,
     print_pairs,
     quiet_option,
     result_option,
@@ -76,8 +75,6 @@ def drill_command(
             reporter=reporter,
         )
     announce(ended)
-    for warning in done.warnings:
-        print_message(f"warning: {warning}")
     if output == "json":
         print_json(done)
     else:

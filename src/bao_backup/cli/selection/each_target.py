@@ -19,7 +19,9 @@ from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.result import failed
 from bao_backup.executor.frame import LOAD_SECONDS
+from bao_backup.executor.result_file import leave_result
 from bao_backup.terminal.output import collecting_json, print_error, print_json, write_out
+from bao_backup.terminal.warnings import collected_warnings, warnings_about
 
 Command = Callable[..., Any]
 #: Whether the command with these options is for a secondary target, which has this configuration.
@@ -65,12 +67,12 @@ def secondary_names(
 
 def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any], names: list[str]) -> int:
     answers: dict[str, Any] = {}
-    first_code, first_result = 0, None
+    first_code, first_result, result_file = 0, None, options.get("result")
     for name in (PRIMARY, *names):
         if options["output"] != "json":
             write_out(f"{'' if name == PRIMARY else chr(10)}target {name}:")
         started, stopped = datetime.now(UTC), False
-        with collecting_json() as printed:
+        with collecting_json() as printed, warnings_about("" if name == PRIMARY else name):
             try:
                 code = command(source=replace(source, target_name=name), **options) or 0
             except BaoBackupError as error:
@@ -85,8 +87,12 @@ def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any
             options = options | ({"result": None} if "result" in options else {})
         if stopped:
             break
-    if first_result is not None:
-        announce(first_result)
+    if result := first_result or announced_result():
+        # A later target's warnings belong to the result, too.
+        warnings = tuple(dict.fromkeys((*result.warnings, *collected_warnings())))
+        announce(joined := msgspec.structs.replace(result, warnings=warnings))
+        if result_file is not None and warnings != result.warnings:
+            leave_result(result_file, joined)
     if options["output"] == "json":
         print_json(_joined(answers))
     return first_code

@@ -212,6 +212,7 @@ def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> 
         finished=finished,
         trigger=Trigger.MANUAL,
         expiries=report.expiries,
+        warnings=tuple(in_one_line([line]) for line in report.lines if line.state is LineState.WARNING),
     )
 
 

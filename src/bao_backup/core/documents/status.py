@@ -191,6 +191,15 @@ class TargetStatus(Value, frozen=True, kw_only=True):
     prune: UpkeepStatus | None = None
 
 
+class RunWarnings(Value, frozen=True, kw_only=True):
+    """What the last run of one kind of work warned of."""
+
+    #: "backup", "scrub", or "copy to the target offsite"
+    work: str
+    time: Moment
+    warnings: tuple[str, ...]
+
+
 class BackupStatus(Value, frozen=True, kw_only=True):
     """`status.backup`. Times, sizes and names come from results, never from the time of observation."""
 
@@ -241,6 +250,7 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     history: str = ""
     #: The recovery time of the last drill that passed, e.g. "15.2s".
     last_recovery_duration: str = ""
+    run_warnings: tuple[RunWarnings, ...] = ()
     conditions: tuple[Condition, ...] = ()
     observed_generation: int = 0
 

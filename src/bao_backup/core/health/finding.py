@@ -67,6 +67,7 @@ class Code(StrEnum):
     RECEIVER_FAILING = "ReceiverFailing"
     RECEIVER_UNKNOWN = "ReceiverUnknown"
     STALE_STANDBYS = "StaleStandbys"
+    RUN_WARNING = "RunWarning"
 
 
 class CodeFacts(NamedTuple):
@@ -121,9 +122,10 @@ CODES = {
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "name a receiver that the manager has, or add it there"),
     Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart them now, one at a time; do not restore again"),
+    Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
 #: Nothing shows a manager when these end. So they are only told, once, and count in no health.
-TOLD_ONCE = frozenset({Code.STALE_STANDBYS})
+TOLD_ONCE = frozenset({Code.STALE_STANDBYS, Code.RUN_WARNING})
 #: The findings of work that reads stored backups.
 _OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}

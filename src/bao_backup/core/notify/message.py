@@ -8,7 +8,7 @@ from enum import StrEnum
 
 import msgspec
 
-from bao_backup.core.health.finding import Severity
+from bao_backup.core.health.finding import Code, Severity
 from bao_backup.core.notify.markup import as_markdown, as_text
 from bao_backup.core.notify.runs import FAILURES
 from bao_backup.core.notify.summary import Summary
@@ -77,7 +77,8 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
     @property
     def who(self) -> str:
         """Its cluster. A run from cron may fail before it knows that."""
-        return self.cluster or ("an unknown cluster" if self.code in FAILURES.values() else "the manager")
+        of_run = self.code in {*FAILURES.values(), Code.RUN_WARNING}
+        return self.cluster or ("an unknown cluster" if of_run else "the manager")
 
     @property
     def heading(self) -> str:
@@ -206,7 +207,10 @@ def _describe(notice: Notice, longest: int) -> Iterator[str]:
         yield f"This trouble of {who} is over."
     else:
         sentence = lead_sentence(notice.code, notice.reason, who)
-        yield sentence or f"{notice.cluster or 'The manager'}: {_cut(notice.message, longest or _DETAILS[1])}"
+        yield (
+            sentence
+            or f"{notice.cluster or who.capitalize()}: {_cut(notice.message, longest or _DETAILS[1])}"
+        )
         yield f"What to do: {notice.remedy}"
         if sentence and longest:
             yield f"Details: {_cut(notice.message.replace(f'; {notice.remedy}', ''), longest)}"

@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.health.finding import Code, Finding, failure, found
+from bao_backup.core.health.warnings import run_warning
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.warnings import warnings_to_tell
 from bao_backup.core.schedule.expiry import is_due
 
 #: Command -> the finding when it fails.
@@ -27,6 +29,8 @@ def run_findings(command: str, result: Result) -> Iterator[Finding]:
     at = result.finished
     if result.exit_code:
         yield failure(FAILURES[command], at, command, result.reason, result.message, urgent=True)
+    if warnings := warnings_to_tell(result):
+        yield run_warning(command, at, warnings)
     if command != "backup":
         return
     for each in result.failed_targets:

@@ -9,6 +9,9 @@ from bao_backup.core.schedule.expiry import Expiry
 from bao_backup.core.server.nodes import StaleStandbys
 from bao_backup.core.values import Moment, Value
 
+#: The start of a "warning" that only says what a check does not cover. Nobody is alerted by it.
+NOT_CHECKED = "not checked: "
+
 
 class Outcome(StrEnum):
     """The outcome of a run."""

@@ -19,6 +19,7 @@ from bao_backup.executor.result_file import failure_left_in
 from bao_backup.flows.cancellation import GRACE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Reporter
+from bao_backup.terminal.warnings import WARNING
 from bao_backup.wiring import stopped_by_signals
 
 Order = TypeVar("Order")
@@ -41,8 +42,12 @@ class TaskKind(Generic[Order, Plan, Done]):
     grace: float = GRACE
 
     def run(self, order: Order, context: RunContext) -> Done:
-        """Plan and execute the task in this thread. Signals are the caller's."""
-        return self.execute(order, self.plan(order, context), context)
+        """Plan and execute the task in this thread. Signals are the caller's. Warnings go to the reporter."""
+        started = context.clock.now()
+        done = self.execute(order, self.plan(order, context), context)
+        for warning in self.result_of(done, started, context.clock.now()).warnings:
+            context.reporter.report(WARNING + warning)
+        return done
 
 
 class _Limit(NamedTuple):

@@ -50,7 +50,6 @@ class Pruned:
     outcome: RetentionOutcome
     #: Why some backups were not deleted.
     error: BaoBackupError | None
-    warnings: tuple[str, ...] = ()
 
     @property
     def summary(self) -> str:
@@ -79,7 +78,6 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
         required = depends_on_time(planned, order.policy)
         check_store_clock(store, prefix, context.clock, secrets.randbits(32), required=required)
     errors: list[BaoBackupError] = []
-    warnings: list[str] = []
     outcome = carry_out(
         store,
         planned,
@@ -89,12 +87,10 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
         unread=justified.unread,
         receipts=justified.receipts,
         evidence_days=order.policy.evidence_days,
-        warn=warnings.append,
+        warn=lambda warning: context.reporter.report(f"warning: {warning}"),
     )
-    for warning in warnings:
-        context.reporter.report(f"warning: {warning}")
     if not errors:
-        return Pruned(planned, outcome, None, tuple(warnings))
+        return Pruned(planned, outcome, None)
     first = errors[0]
     error = type(first)(
         f"prune {store.location}/{prefix}",
@@ -118,5 +114,4 @@ def result_of(done: Pruned, started: datetime, finished: datetime) -> Result:
         started=started,
         finished=finished,
         retention=done.outcome,
-        warnings=done.warnings,
     )

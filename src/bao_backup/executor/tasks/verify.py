@@ -66,5 +66,5 @@ def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
         verdicts, reason="Verified", message=message, started=started, finished=finished
     )
     if done.error is not None and result.succeeded:
-        return failed(done.error, started=started, finished=finished)
+        return failed(done.error, started=started, finished=finished, warnings=result.warnings)
     return result

@@ -18,6 +18,7 @@ from bao_backup.core.health.evidence import Absence, absence_of
 from bao_backup.core.health.finding import TOLD_ONCE, Code, Finding, Severity, found, worst_first
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.roster import Roster, follow, removals
+from bao_backup.core.health.warnings import run_warning
 from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
 from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
@@ -291,9 +292,12 @@ def _findings_of(fleet: Fleet, roster: Roster) -> dict[Key, Open]:
             if not awaits_retry(each, cluster.status, fleet.at):
                 chosen = roster.get(cluster.place, cluster).notify
                 current[Key(cluster.place, each.code, each.subject)] = Open(each, chosen)
+        for run in cluster.status.run_warnings:
+            warning = run_warning(run.work, run.time, run.warnings)
+            current[Key(cluster.place, warning.code, warning.subject)] = Open(warning, cluster.notify)
+    receivers = {cluster.place: cluster.notify for cluster in fleet.clusters} if fleet.told_once else {}
     for place, each in fleet.told_once:
-        chosen = next((cluster.notify for cluster in fleet.clusters if cluster.place == place), ())
-        current[Key(place, each.code, each.subject)] = Open(each, chosen)
+        current[Key(place, each.code, each.subject)] = Open(each, receivers.get(place, ()))
     return current
 
 

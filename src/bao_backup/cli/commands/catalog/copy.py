@@ -109,8 +109,6 @@ def copy_command(
             reporter=reporter,
         )
     announce(ended)
-    for warning in done.warnings:
-        print_message(f"warning: {warning}")
     possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
     return print_verdicts(done.verdicts, done.error, possible, output=output, quiet=quiet)
 

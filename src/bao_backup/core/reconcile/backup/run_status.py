@@ -10,10 +10,11 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.history import PastSlot, SlotState, with_slot
-from bao_backup.core.documents.status import Attempt, LatestSnapshot, SuccessfulBackup
+from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
 from bao_backup.core.reconcile.backup.observed import Run
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result, RetentionOutcome
+from bao_backup.core.run.warnings import warnings_to_tell
 from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.schedule.expiry import after_run
 from bao_backup.core.text import count_in_words, duration_in_words, size_in_words
@@ -22,6 +23,8 @@ FIRST_RETRY = timedelta(minutes=1)
 LONGEST_RETRY = timedelta(minutes=15)
 #: The OpenBao operator's limit for `latestSnapshot.size`.
 LARGEST_SNAPSHOT = 8 * 2**30
+#: The status keeps so many warnings of one run, with so many characters each.
+MAX_WARNINGS, MAX_WARNING_LENGTH = 5, 400
 
 
 def retry_delay(number: int) -> timedelta:
@@ -68,6 +71,7 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     size, took = size_in_words(result.size), duration_in_words(result.finished - result.started)
     current.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {took}", *result.warnings)))
     record_checks(current, result)
+    record_warnings(current, "backup", result)
     if result.encryption_stopped:
         current.set_condition(
             "EncryptionStopped", "True", "EncryptionStopped", ENCRYPTION_STOPPED, since=result.finished
@@ -85,6 +89,15 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     _record_keys(current, result)
     _record_inventory(current, result)
     _record_retention(current, result, before)
+
+
+def record_warnings(current: Round, work: str, result: Result | None) -> None:
+    """Keep the run's warnings for the receivers, in place of those of its predecessor. None: forget them."""
+    kept = [entry for entry in current.status.run_warnings if entry.work != work]
+    if result is not None and (warnings := warnings_to_tell(result)):
+        lines = tuple(warning[:MAX_WARNING_LENGTH] for warning in warnings[:MAX_WARNINGS])
+        kept.append(RunWarnings(work=work, time=result.finished, warnings=lines))
+    current.change(run_warnings=tuple(kept))
 
 
 def record_checks(current: Round, result: Result) -> None:

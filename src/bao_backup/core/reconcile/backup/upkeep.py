@@ -19,7 +19,7 @@ from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.reconcile.backup.run_status import record_checks
+from bao_backup.core.reconcile.backup.run_status import record_checks, record_warnings
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, UpkeepSpec, kinds_of
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
@@ -80,6 +80,7 @@ def _settle_end(current: Round, kind: Upkeep) -> None:
         if kind.status_in(current.status) is not None:
             current.status = kind.put_into(current.status, None)
             current.remove_condition(kind.condition)
+            record_warnings(current, kind.words, None)
     elif status.active is not None:
         followed = _follow(current, kind, status, status.active)
         current.status = kind.put_into(current.status, followed)
@@ -206,6 +207,7 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
     status = replace(status, active=None, last=last)
+    record_warnings(current, kind.words, result)
     if not kind.target:
         record_checks(current, result)
     if result.succeeded:

@@ -1,0 +1,56 @@
+"""Collects the warnings of one command, whichever layer reports them, so that its result has them all."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+#: A message or a reporter's line that begins with this is a warning.
+WARNING = "warning: "
+#: The warnings so far, in their order. The values mean nothing.
+_COLLECTED: ContextVar[dict[str, None] | None] = ContextVar("collected warnings", default=None)
+_ABOUT = ContextVar("the target that warnings are about", default="")
+
+
+@contextmanager
+def collecting_warnings() -> Iterator[None]:
+    """Inside, each warning is remembered, and printed only once."""
+    token = _COLLECTED.set({})
+    try:
+        yield
+    finally:
+        _COLLECTED.reset(token)
+
+
+@contextmanager
+def warnings_about(target: str) -> Iterator[None]:
+    """Inside, each warning names this secondary target. An empty name stands for the primary one."""
+    token = _ABOUT.set(f"the target {target}: " if target else "")
+    try:
+        yield
+    finally:
+        _ABOUT.reset(token)
+
+
+def line_to_print(message: str) -> str | None:
+    """The message as people should see it. None for a warning that they have seen already."""
+    collected = _COLLECTED.get()
+    if collected is None or not message.startswith(WARNING):
+        return message
+    warning = _ABOUT.get() + message.removeprefix(WARNING)
+    if warning in collected:
+        return None
+    collected[warning] = None
+    return WARNING + warning
+
+
+def is_collecting() -> bool:
+    """Whether the command collects its warnings."""
+    return _COLLECTED.get() is not None
+
+
+def collected_warnings(first: Iterable[str] = ()) -> tuple[str, ...]:
+    """The warnings so far. Those of `first` lead, since a long result keeps only its first ones."""
+    named = (_ABOUT.get() + warning for warning in first)
+    return tuple(dict.fromkeys((*named, *(_COLLECTED.get() or {}).copy())))

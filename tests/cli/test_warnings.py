@@ -1,0 +1,132 @@
+"""Every task's warnings reach the terminal, the result file, the ping and the receivers."""
+
+import json
+import os
+import shutil
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+from tests.cli.commands.test_verify import flip
+from tests.cli.world import DAY, FIRST
+from tests.harness.receivers import Hook
+
+from bao_backup.core.check.report import CheckReport, result_of, warned
+from bao_backup.executor.tasks import table
+from bao_backup.executor.tasks.frame import TaskKind
+
+TASKS = ["backup", *(kind.doing for kind in vars(table).values() if isinstance(kind, TaskKind))]
+
+
+def mistyped(world, _command):
+    """A warning of the command line, before the run begins."""
+    world.add(0)
+    world.configure(world.document(retention={"maxCount": 5}))
+    world.config.write_text(world.config.read_text().replace("maxCount: 5", "maxCount: 010"))
+    return [], "YAML reads 010 as 8"
+
+
+def behind(world, _command):
+    """A warning in the task's own result."""
+    for day in range(-93, -90):
+        os.utime(world.target / world.add(day), ((FIRST + day * DAY).timestamp(),) * 2)
+    return ["--max-bytes", "1"], "2 backups not read in time"
+
+
+def gone(world, _command):
+    """The newest backup is only in the second folder."""
+    world.add(0)
+    newest = world.target / world.add(1)
+    second = shutil.copytree(world.target, world.folder / "second")
+    for file in list(newest.parent.glob(f"{newest.name}*")):
+        file.unlink()
+    return ["--into", second.as_uri()], "retention did not delete it"
+
+
+def passed_over(world, _command):
+    """A warning of a flow, through its reporter."""
+    world.add(0)
+    world.add(1, proven=False)
+    return ["latest"], "is newer and was passed over"
+
+
+def passed_over_and_failed(world, command):
+    """The run ends with an error after its warning."""
+    words, warning = passed_over(world, command)
+    return [*words, "--server-binary", shutil.which("false")], warning
+
+
+SITUATIONS = {
+    "backup": mistyped,
+    "prune": mistyped,
+    "scrub": behind,
+    "copy": gone,
+    "verify": passed_over,
+    "drill": passed_over_and_failed,
+    "check": mistyped,
+}
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("mode", ["--quiet", "--silent", "--output=json"])
+@pytest.mark.parametrize("task", TASKS)
+def test_a_warning_reaches_everybody(world, command, task, mode):
+    """A new task needs a situation. Only `check` tells no receiver, and only `verify` leaves no file."""
+    words, warning = SITUATIONS[task](world, command)
+    result, tells = world.folder / "result.json", task != "check"
+    with Hook() as hook, Hook() as ping:
+        words += ["--result", str(result)] if task != "verify" else []
+        words += (
+            [mode, "--notify", hook.address, "--ping", ping.address]
+            if tells
+            else [mode.replace("silent", "quiet")]
+        )
+        answer = command(task, *words)
+    assert (
+        len([line for line in answer.err.splitlines() if line.startswith("warning: ") and warning in line])
+        == 1
+    )
+    assert task == "verify" or any(warning in line for line in json.loads(result.read_text())["warnings"])
+    if tells:
+        assert ("firing", "RunWarning", "default/prod") in hook.told()
+        assert warning in json.loads(hook.accepted[0].body)["text"].replace("\\", "")
+        assert warning in ping.accepted[-1].body.decode()
+        assert ping.accepted[-1].target.endswith("/fail") == bool(answer.code)
+
+
+def test_each_target_keeps_its_warnings(world, command):
+    """The same words about two targets are two warnings, and a failure of the first hides neither."""
+    words, warning = behind(world, command)
+    second = shutil.copytree(world.target, world.folder / "second")
+    flip(min(world.target.rglob("*.snap")), -20)
+    os.utime(min(world.target.rglob("*.snap")), (0, 0))
+    place = {"provider": "file", "path": str(second)}
+    world.configure(world.document(secondaryTargets=[{"name": "second", "target": place}]))
+    answer = command("scrub", *words, "--quiet", "--result", "result.json")
+    result = json.loads((world.folder / "result.json").read_text())
+    assert [line.partition(warning)[0] for line in result["warnings"]] == ["", "the target second: "]
+    assert (result["exitCode"], answer.err.count(warning)) == (6, 2)
+
+
+def test_a_lasting_warning_is_told_once(world, command):
+    """Although its count changes. The ping has it each time."""
+    words, _ = behind(world, command)
+    with Hook() as hook, Hook() as ping:
+        for _ in range(2):
+            assert command("scrub", *words, "--notify", hook.address, "--ping", ping.address).code == 0
+    assert hook.told() == [("firing", "RunWarning", "default/prod")]
+    assert b"1 backup not read in time" in ping.accepted[-1].body
+
+
+def test_uptime_kuma_shows_the_warning(world, command):
+    """It takes one line, beside the state."""
+    words, warning = behind(world, command)
+    with Hook() as kuma:
+        assert command("scrub", *words, "--ping", f"{kuma.url}/api/push/Ab3dE6gH9k").code == 0
+    query = parse_qs(urlsplit(kuma.accepted[-1].target).query)
+    assert (query["status"], warning in query["msg"][0]) == (["up"], True)
+
+
+def test_a_line_of_a_check_is_a_warning_of_its_result():
+    """With its remedy."""
+    report = CheckReport(namespace="default", name="prod", lines=(warned("lock", "no lock", "set one"),))
+    assert result_of(report, started=FIRST, finished=FIRST).warnings == ("lock: no lock; set one",)

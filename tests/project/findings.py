@@ -1,0 +1,32 @@
+"""Writes the severities and remedies of docs/reference/findings.md from the code, and keeps the meanings."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from bao_backup.core.health.finding import CODES, Code
+
+PAGE = Path(__file__).parents[2] / "docs/reference/findings.md"
+_TABLE = re.compile(r"^\| code \| severity .*\n(?:\|.*\n)+", re.MULTILINE)
+_ROW = re.compile(r"^\| `(\w+)` \| [^|]* \| ([^|]+) \|", re.MULTILINE)
+#: Commands, options and fields, which the page sets as code.
+_LITERAL = re.compile(
+    r"bao-backup (?:notify test|[a-z]+)(?: --[a-z-]+)*|--[a-z-]+|spec(?:\.\w+)+|\b[a-z]+(?:[A-Z][a-z]+)+\b"
+)
+
+
+def page() -> str:
+    """The page with a row for each code. Raises KeyError for a code whose meaning nobody has written."""
+    text = PAGE.read_text()
+    meanings = dict(_ROW.findall(text))
+    lines = ["| code | severity | meaning | remedy |", "|---|---|---|---|"]
+    for code in Code:
+        severities, remedy = CODES[code]
+        sentence = _LITERAL.sub(r"`\g<0>`", remedy[0].upper() + remedy[1:])
+        lines.append(f"| `{code}` | {', '.join(severities)} | {meanings[code]} | {sentence}. |")
+    return _TABLE.sub(lambda _: "\n".join(lines) + "\n", text)
+
+
+if __name__ == "__main__":
+    PAGE.write_text(page())
