@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection, load_document
+from bao_backup.cli.selection.encryption import with_variable
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_target
 from bao_backup.executor.destination import destination_of
 
@@ -13,7 +14,8 @@ def open_destination(
     source: ClusterSelection, origin: SelectedBackups, url: str, credentials: Path | None = None
 ) -> OpenTarget:
     """Open the target, with the recipients of --encrypt-to, or else those that it inherits."""
-    into = open_target(ClusterSelection(target=url, credentials=credentials, recipients=source.recipients))
+    recipients = with_variable(source).recipients
+    into = open_target(ClusterSelection(target=url, credentials=credentials, recipients=recipients))
     spec = origin.spec
     if spec is not None and source.config is not None:
         # The selection may hold only one of the document's targets.

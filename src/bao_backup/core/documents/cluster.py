@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime
+from itertools import islice
 from typing import Annotated, Any
 
 import msgspec
@@ -20,6 +21,7 @@ from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.groups import API_VERSIONS
 from bao_backup.core.documents.ignored import ignored_in_cluster
+from bao_backup.core.documents.ignored_encryption import find_ignored_encryption
 from bao_backup.core.documents.schema.checks import check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
 from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
@@ -37,6 +39,8 @@ API_VERSION = API_VERSIONS[0]
 CLUSTER_KIND = "OpenBaoCluster"
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_BACKUP_ROLE = "openbao-operator-backup"
+#: They go into the message of a condition.
+_MAX_ENCRYPTION_WARNINGS = 20
 
 
 class Metadata(DocumentPart, frozen=True, kw_only=True):
@@ -199,7 +203,12 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
     cluster = read_document(OpenBaoCluster, document, strict_below)
     warnings = tuple(find_near_misses(OpenBaoCluster, document))
     if cluster.spec.backup is not None:
-        warnings += tuple(find_short_ages(cluster.spec.backup))
+        unencrypted = {problem.path: problem for problem in find_ignored_encryption(OpenBaoCluster, document)}
+        warnings = (
+            *islice(unencrypted.values(), _MAX_ENCRYPTION_WARNINGS),
+            *(warning for warning in warnings if warning.path not in unencrypted),
+            *find_short_ages(cluster.spec.backup),
+        )
     mistakes = {warning.path for warning in warnings}
     ignored = tuple(
         path for path in ignored_in_cluster(document, cluster.spec.backup) if path not in mistakes

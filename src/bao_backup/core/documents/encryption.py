@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Annotated, Any, ClassVar
 
 from msgspec import Meta
@@ -31,11 +30,6 @@ check_recipient = TextRule(
     check=parse_recipient,
     repeated=False,
 )
-
-
-def public_keys(recipients: Iterable[str]) -> tuple[str, ...]:
-    """Each recipient once, without the comment of an SSH key: receipts are readable."""
-    return tuple(dict.fromkeys(" ".join(each.split()[:2]) for each in recipients))
 
 
 class EncryptionSpec(DocumentPart, frozen=True, kw_only=True):

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from posixpath import normpath
 
+from msgspec.structs import replace
+
 from bao_backup.core.documents.target import Target
 
 
@@ -25,7 +27,7 @@ def with_recipients(target: Target, origin: Target, described: Iterable[Target] 
     if target.recipients:
         return target
     same = (other for other in described if other.recipients and _may_be_one_place(target, other))
-    return target.encrypting_to(next(same, origin).recipients)
+    return replace(target, encryption=next(same, origin).encryption)
 
 
 def _may_be_one_place(one: Target, other: Target) -> bool:

@@ -8,6 +8,7 @@ from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
+from bao_backup.core.documents.recipient_lists import first_key
 from bao_backup.core.documents.retention import RetentionSpec
 from bao_backup.core.documents.schema.checks import TextRule, check_schedule
 from bao_backup.core.documents.schema.part import DocumentPart, checked
@@ -89,9 +90,16 @@ def encryption_faults(
         return
     others = [(f"secondaryTargets[{n}]", each.target) for n, each in enumerate(secondaries) if each]
     for field, target in (*others, ("copy", copy.target if copy else None)):
-        if target and target.recipients and set(target.recipients) != set(primary.recipients):
+        if target and target.recipients and not _same_recipients(target, primary):
             why = "encrypted backups are copied byte for byte, and other recipients would need a private key"
             yield f"{field}.target.encryption", f"expected the recipients of the primary target: {why}"
+
+
+def _same_recipients(one: Target, other: Target) -> bool:
+    """Whether both have the same keys. A key in the comment of another one makes no document invalid."""
+    entries = (target.encryption.recipients if target.encryption else () for target in (one, other))
+    listed, listed_there = (set(map(first_key, texts)) for texts in entries)
+    return listed == listed_there or set(one.recipients) == set(other.recipients)
 
 
 def _place(target: Target) -> tuple[str, ...]:

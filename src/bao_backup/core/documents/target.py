@@ -16,7 +16,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import checked_path_prefix
-from bao_backup.core.documents.encryption import EncryptionSpec, public_keys
+from bao_backup.core.documents.encryption import EncryptionSpec
 from bao_backup.core.documents.object_rules import (
     METADATA_RULES,
     READ_AT_ONCE,
@@ -25,6 +25,7 @@ from bao_backup.core.documents.object_rules import (
     in_archive,
 )
 from bao_backup.core.documents.provider_options import AzureOptions, GcsOptions, S3Options
+from bao_backup.core.documents.recipient_lists import public_keys
 from bao_backup.core.documents.schema.checks import (
     TextRule,
     check_bucket,

@@ -103,9 +103,20 @@ class DocumentReader:
             if not isinstance(name, str):
                 self.wrong(path, "expected texts as the names of fields")
             elif name not in known:
-                near = get_close_matches(name, known, n=1, cutoff=0.7)
+                near = _encryption_fields(kind, name) or get_close_matches(name, known, n=1, cutoff=0.7)
                 hint = f"; did you mean {near[0]}?" if near else f"; there are {', '.join(sorted(known))}"
                 self.wrong(below(path, name), _with_look_alike(f"expected no field of this name{hint}", name))
+
+
+def _encryption_fields(kind: type[DocumentPart], name: str) -> list[str]:
+    """The path from this part to the recipients, for a name that asks for encryption. Empty otherwise."""
+    if not name.lower().startswith(("encrypt", "recipient")):
+        return []
+    parts = parts_of(kind)
+    if "encryption" in parts:
+        return ["encryption.recipients"]
+    target = parts.get("target")
+    return ["target.encryption.recipients"] if target and "encryption" in parts_of(target) else []
 
 
 def read_document(kind: type[P], document: Mapping[str, object], strict_below: Iterable[str]) -> P:
@@ -183,6 +194,22 @@ def parts_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None
     described = inspect.type_info(kind)
     assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
     return {field.encode_name: _part_of(field.type) for field in described.fields}
+
+
+@cache
+def items_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
+    """The name of each list in documents -> the type of its items, if they are parts."""
+    described = inspect.type_info(kind)
+    assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+    bare = {
+        field.encode_name: field.type.type if isinstance(field.type, inspect.Metadata) else field.type
+        for field in described.fields
+    }
+    return {
+        name: _part_of(field.item_type)
+        for name, field in bare.items()
+        if isinstance(field, inspect.VarTupleType)
+    }
 
 
 def _part_of(kind: inspect.Type) -> type[DocumentPart] | None:

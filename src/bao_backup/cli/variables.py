@@ -1,0 +1,97 @@
+"""Warns of environment variables that look like ours, but have no effect. Values are never printed."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+import click
+
+PREFIX = "BAO_BACKUP_"
+#: The recipients of every target that a URL names.
+ENCRYPT_TO = f"{PREFIX}ENCRYPT_TO"
+IGNORED_BESIDE_DOCUMENT = (
+    f"{ENCRYPT_TO} has no effect on the targets of a document: only their encryption.recipients count"
+)
+#: The variables that belong to no single command. A test compares them with the source.
+SHARED = frozenset(
+    PREFIX + name
+    for name in (
+        *("CONFIG", "CLUSTER", "TARGET", "CREDENTIALS", "SECRETS", "STATE", "VERBOSE", "KUBERNETES"),
+        *("IDENTITY", "ENCRYPT_TO", "NOTIFY", "NOTIFY_FILE", "PAGE_URL", "CLOUD_LOGIN", "AUDIT_FILE"),
+        *("NAMESPACE", "EARLIER_IMAGE", "IMAGE_PULL_SECRET", "BROWSING", "RUN_CLAIM"),
+    )
+)
+#: They take every target from a document, or write one, and have no --encrypt-to.
+_OF_DOCUMENTS = frozenset({"serve", "operator", "init"})
+#: Our prefix in any spelling, and the rest of the name.
+_LIKE_OURS = re.compile(r"(?:OPEN)?B[AO]{2}[-_]*B[ACKUP]{3,6}S?[-_]+(.+)")
+_ABOUT_ENCRYPTION = re.compile(r"ENCRYPT|RECIPIENT|(?:^|_)AGE(?:_|$)")
+#: Without our prefix, only names that can hardly mean anything else.
+_BARE_ENCRYPTION = re.compile(r"(?:(?:BAO|VAULT|BACKUP|VAULT_BACKUP)_)?ENCRYPT_TO")
+
+
+def describe_ignored_variables(
+    command: click.Command,
+    name: str,
+    commands: Collection[str],
+    arguments: Sequence[str],
+    environment: Mapping[str, str],
+) -> Iterator[str]:
+    """A warning for each variable that was probably meant for this command.
+
+    Args:
+        command: the command that runs.
+        name: its name, such as "secrets get".
+        commands: the names of all top-level commands. Each judges its own variables when it runs.
+        arguments: the command's arguments. A script may keep one of them in a variable of any name.
+        environment: the variables.
+    """
+    own = _variables_of(command)
+    encrypts = any(option.name == "encrypt_to" for option in command.params)
+    if name in _OF_DOCUMENTS and environment.get(ENCRYPT_TO):
+        yield IGNORED_BESIDE_DOCUMENT
+    others = tuple(_prefix_of(other) for other in commands if other != name)
+    for variable, value in sorted(environment.items()):
+        if variable in own or variable in SHARED:
+            if encrypts and variable.endswith("_ENCRYPT_TO") and not value:
+                yield f"{variable} is empty, and so it encrypts nothing; set it to a public key, or unset it"
+            continue
+        if variable.startswith(others) and not variable.startswith(_prefix_of(name)):
+            continue
+        meant = _meant(variable.upper(), own, _prefix_of(name), encrypts=encrypts or name in _OF_DOCUMENTS)
+        passed_on = any(value in (word, word.partition("=")[2]) for word in arguments)
+        # Kubernetes sets BAO_BACKUP_PORT=tcp://... for a Service of our name.
+        if meant and value and not (passed_on or value == environment.get(meant) or value[:6] == "tcp://"):
+            yield f"the variable {variable[:100]} is ignored; did you mean {meant}?"
+
+
+def _prefix_of(command: str) -> str:
+    return f"{PREFIX}{re.sub('[ -]', '_', command).upper()}_"
+
+
+def _variables_of(command: click.Command) -> set[str]:
+    names: set[str] = set()
+    for option in command.params:
+        names.update([option.envvar] if isinstance(option.envvar, str) else option.envvar or ())
+        if command.context_settings.get("auto_envvar_prefix"):
+            names.add(f"{PREFIX}{option.name}".upper())
+    return names
+
+
+def _meant(variable: str, own: Collection[str], prefix: str, *, encrypts: bool) -> str:
+    """The variable that this one resembles. Empty: none."""
+    found = _LIKE_OURS.fullmatch(variable)
+    if found is None:
+        return ENCRYPT_TO if encrypts and _BARE_ENCRYPTION.fullmatch(variable) else ""
+    from difflib import get_close_matches
+
+    rest = found[1].replace("-", "_")
+    # People leave the command's name out, as in BAO_BACKUP_TRUSTED_KEY.
+    known = {name.removeprefix(prefix): name for name in own if name.startswith(prefix)}
+    known |= {name.removeprefix(PREFIX): name for name in (*own, *SHARED)}
+    if near := get_close_matches(rest, known, n=1, cutoff=0.8):
+        return known[near[0]]
+    if re.search("IDENTIT|PRIVATE|SECRET_KEY", rest):
+        return f"{PREFIX}IDENTITY"
+    return ENCRYPT_TO if _ABOUT_ENCRYPTION.search(rest.replace("MAX_AGE", "")) else ""

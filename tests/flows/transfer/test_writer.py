@@ -1,0 +1,98 @@
+"""One place decides what a write is encrypted to, and every write of a snapshot passes one writer."""
+
+import ast
+from pathlib import Path
+
+import pytest
+from tests.cli.world import World
+from tests.harness.age import person
+
+import bao_backup
+from bao_backup.core.catalog.names import Task
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.recipients import with_recipients
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.resolve.job import check_settings, copy_settings
+from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.run.environment import from_environment, to_environment
+from bao_backup.core.run.tasks import document_for
+
+SOURCE = Path(bao_backup.__file__).parent
+
+
+def callers():
+    """The name of each function or method, with the number of its arguments -> the modules that call it."""
+    found = {}
+    for file in SOURCE.rglob("*.py"):
+        module = str(file.relative_to(SOURCE))
+        text = file.read_text()
+        if module.startswith(("adapters/storage/", "testing/")) or not ("put(" in text or "transfer" in text):
+            continue
+        for node in ast.walk(ast.parse(text)):
+            if isinstance(node, ast.Call) and isinstance(node.func, ast.Name | ast.Attribute):
+                name = node.func.id if isinstance(node.func, ast.Name) else node.func.attr
+                # A queue's `put` has no key.
+                if name != "put" or len(node.args) + len(node.keywords) > 1:
+                    found.setdefault(name, set()).add(module)
+    return found
+
+
+def test_no_snapshot_bypasses_the_writer():
+    """`Store.put` is the only way to store a stream. Beside the pipeline, a probe and a wrapper call it."""
+    calls = callers()
+    pipeline, writer = "flows/transfer/pipeline.py", "flows/transfer/writer.py"
+    assert calls["put"] == {pipeline, "flows/check/storage.py", "flows/transfer/impatient.py"}
+    assert calls["transfer"] | calls["transfer_with_restarts"] == {pipeline, writer}
+    assert calls["encrypted"] == {writer}
+
+
+@pytest.fixture(scope="module")
+def people(tmp_path_factory):
+    """Two public keys."""
+    folder = tmp_path_factory.mktemp("people")
+    return [(person(folder / name).recipient,) for name in ("anna", "ben")]
+
+
+@pytest.mark.parametrize("task", [None, *Task])
+@pytest.mark.parametrize("name", ["", "spare", "off"])
+def test_every_run_of_a_manager_has_the_recipients(tmp_path, people, task, name):
+    """In a Job and under `serve`, for each target, as the executor reads its settings."""
+    anna = people[0]
+    content = World(tmp_path).document(
+        target={"bucket": "first", "encryption": {"recipients": list(anna)}},
+        secondaryTargets=[
+            {"name": "spare", "fallback": True, "target": {"bucket": "spare"}},
+            {"name": "off", "target": {"bucket": "off"}},
+        ],
+        copy={"schedule": "@daily", "target": {"bucket": "tape"}},
+    )
+    document = document_for(task, parse_cluster(content, strict=False), name)
+    job = check_settings(document, audience="bao")
+    for settings in (
+        copy_settings(document, job) if task is Task.COPY else job,
+        settings_from_document(document, "/secrets"),
+    ):
+        read = from_environment(to_environment(settings))
+        assert read.target.recipients == anna
+        if task is Task.COPY:
+            assert (read.copies.target.bucket, read.copies.target.recipients) == (name or "tape", anna)
+
+
+@pytest.mark.parametrize(
+    ("url", "described", "same"),
+    [
+        ("s3://off/a", "s3://off/a?endpoint=https://s3.example", True),
+        ("s3://off?endpoint=https://other.example", "s3://off?endpoint=https://s3.example", False),
+        ("gs://off", "s3://off", False),
+        ("s3://other", "s3://off", False),
+        ("file:///mnt/off/a", "file:///mnt/off?pathPrefix=a", True),
+        ("file:///mnt/other", "file:///mnt/off", False),
+    ],
+)
+def test_whose_recipients_a_url_gets(people, url, described, same):
+    """Its own, then those of the document's target in the same place, then those of the origin."""
+    anna, ben = people
+    target, known = parse_target_url(url), [parse_target_url(described).encrypting_to(ben)]
+    origin = parse_target_url("s3://first").encrypting_to(anna)
+    assert with_recipients(target, origin, known).recipients == (ben if same else anna)
+    assert with_recipients(target.encrypting_to(anna), origin.encrypting_to(ben), known).recipients == anna
