@@ -1,7 +1,10 @@
 """A target without recipients has those of the primary one, and a copy says whom it is not encrypted to."""
 
+import json
+
 import pytest
 from tests.cli.commands.test_encryption import encrypt_to, off_site, place, take
+from tests.core.snapshot.archives import GENUINE
 from tests.harness.age import age, person
 
 pytestmark = pytest.mark.usefixtures("server")
@@ -109,3 +112,69 @@ def test_plain_copies_beside_encrypted_ones_are_told(command, world, anna):
         True,
         True,
     )
+
+
+def test_other_recipients_are_counted_among_many_copies(command, world, anna, ben):
+    """A later run reads only some of the receipts at first."""
+    for day in range(-40, 0):
+        world.add(day)
+    place(world, "tape")
+    into = ("--into", (world.folder / "tape").as_uri(), "--encrypt-to")
+    assert command("copy", *into, anna.recipient).code == 0
+    assert "warning" not in command("copy", *into, anna.recipient).err
+    assert "cannot open 40 of 40" in command("copy", *into, ben.recipient).err
+
+
+@pytest.fixture
+def reseal(command, world):
+    """Reseals a genuine plain backup into the folder of this name."""
+    key = world.add(0, body=GENUINE.read_bytes())
+    (world.folder / "keys").write_text(
+        json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
+    )
+
+    def run(name, *options, **config):
+        into = ("--into", (world.folder / name).as_uri(), "--shares", "1", "--threshold", "1")
+        return command("reseal", key, "--unseal-keys", "keys", *into, *options, **config)
+
+    return run
+
+
+def test_a_resealed_copy_is_encrypted_without_an_identity(command, world, anna, reseal):
+    """To the recipients of the document's target in that place. The printed key opens what age decrypts."""
+    there = off_site(world, anna)
+    answer = reseal("off")
+    assert (answer.code, opened_by(anna, world.folder / "off")) == (0, 1), answer.err
+    (world.folder / "keys").write_text(answer.out)
+    (copy,) = (world.folder / "off").rglob("*.snap.age")
+    (world.folder / "glass.snap").write_bytes(age("-d", "-i", anna.identity, copy))
+    assert command("prove", "glass.snap", "--unseal-keys", "keys", config=None).code == 0
+    assert command("verify", "--all", *there, *anna.option).code == 0
+
+
+def test_reseal_guesses_no_recipients(command, world, anna, reseal):
+    """Without a document, it refuses to put a plain copy beside encrypted backups."""
+    encrypt_to(world, anna)
+    take(command)
+    before, url = world.files(), ("--target", world.target.as_uri())
+    assert "--encrypt-to" in reseal("target", *url, config=None).complaint
+    assert world.files() == before
+    assert reseal("target", *url, "--encrypt-to", anna.recipient, config=None).code == 0
+    assert [key for key in world.files() - before if key.endswith(".snap")] == []
+
+
+def test_a_backup_is_resealed_once_in_either_form(world, anna, reseal):
+    """Two copies of one name would have different unseal keys."""
+    place(world, "glass")
+    assert reseal("glass").code == 0
+    assert "resealed before" in reseal("glass", "--encrypt-to", anna.recipient).complaint
+
+
+def test_a_plain_safety_backup_beside_encrypted_ones_is_told(command, world, anna):
+    """The document may have lost its encryption."""
+    plain = take(command)
+    encrypt_to(world, anna)
+    take(command)
+    world.configure()
+    answer = command("restore", "--key", plain, "--yes")
+    assert (answer.code, "safety backup: it is stored in plaintext" in answer.err) == (0, True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.text import count_in_words
@@ -42,11 +43,15 @@ def describe_other_recipients(
 
 
 def describe_plain_copies(
-    copied: Collection[str], backups: Sequence[StoredBackup], location: str
+    copied: Collection[str], backups: Sequence[StoredBackup], copies: Sequence[StoredBackup], location: str
 ) -> Iterator[str]:
-    """A warning if older plain backups were copied as they are, although the newest backup is encrypted."""
+    """A warning if older plain backups were copied as they are, although the newest backup is encrypted.
+
+    `backups` are the originals, and `copies` what the target held before. Both are newest first.
+    """
     plain = sum(not is_encrypted(key) for key in copied)
-    if plain and any(is_encrypted(backup.key) for backup in newest_good(backups)):
+    newest = max((*newest_good(backups), *newest_good(copies)), key=age_order, default=None)
+    if plain and newest is not None and is_encrypted(newest.key):
         yield (
             f"{count_in_words(plain, 'older backup')} went to {location} in plaintext, although the newest"
             " one is encrypted: no recipients are named for that target. Name them to encrypt such copies"

@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
 from types import MappingProxyType
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from bao_backup import __version__
 from bao_backup.core.barrier.reseal import ShamirSeal, with_replaced
@@ -12,7 +17,15 @@ from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.evidence import ResealedBackup
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND, BackupName, backup_key, receipt_key, stored_key
+from bao_backup.core.catalog.names import (
+    BREAK_GLASS_KIND,
+    BackupName,
+    backup_key,
+    is_encrypted,
+    plain_key,
+    receipt_key,
+    stored_key,
+)
 from bao_backup.core.catalog.opened import OpenedRecords
 from bao_backup.core.catalog.receipt import (
     Receipt,
@@ -20,23 +33,29 @@ from bao_backup.core.catalog.receipt import (
     adopted_receipt,
     encode_receipt,
     identity_of,
+    stored_as,
 )
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import KeysRefusedError, SealUnsupportedError
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import build_archive
+from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.barrier.entries import SnapshotReading
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.attestations import attest
+from bao_backup.flows.catalog.read import read_back
 from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import encrypted
-from bao_backup.flows.transfer.pipeline import Proven, transfer_with_restarts
+from bao_backup.flows.catalog.stored_encryption import proven_recipients, seems_encrypted
+from bao_backup.flows.transfer.age import can_decrypt
+from bao_backup.flows.transfer.pipeline import Proven
+from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Store
 
 #: Encrypted values cannot be compressed. Since OpenBao 2.6, servers do not compress snapshots either.
@@ -48,9 +67,15 @@ class ResealedArchive(NamedTuple):
 
     key: str
     original: Contents
-    chunks: Iterator[bytes]
+    #: Builds the copy, with the same bytes each time.
+    build: Callable[[], Iterator[bytes]]
     #: What the keys opened of the backup.
     records: OpenedRecords
+
+    @property
+    def chunks(self) -> Iterator[bytes]:
+        """The copy, from its beginning."""
+        return self.build()
 
 
 def reseal(
@@ -71,8 +96,8 @@ def reseal(
         count = count_in_words(proven.records.seal_wrapped, "record")
         why = f"Vault Enterprise has wrapped {count} with the seal, and seal wrap is not supported"
         raise SealUnsupportedError(f"give {source.stored.key} a new seal", why, hint=SEAL_WRAP_HINT)
-    chunks = _copy(source, unsealed, seal, proven.contents.meta, changed)
-    return ResealedArchive(source.stored.key, proven.contents, chunks, proven.records)
+    build = partial(_copy, source, unsealed, seal, proven.contents.meta, changed)
+    return ResealedArchive(source.stored.key, proven.contents, build, proven.records)
 
 
 def _copy(
@@ -113,46 +138,53 @@ def prove_all(source: SnapshotSource, unsealed: Unsealed) -> ProvenBackup:
     return proven
 
 
+def recipients_of_copy(source: SnapshotSource, store: Store, prefix: str) -> tuple[str, ...]:
+    """The recipients of a copy in a target that has none: those of the backup.
+
+    Raises ConfigurationError if the copy would be plain, although the backup or the target is encrypted.
+    """
+    if is_encrypted(source.stored.key):
+        if recipients := proven_recipients(source.receipt, source.context.identities):
+            return recipients
+        why = "the backup is encrypted, and no receipt names the recipients for its copy"
+    elif seems_encrypted(store, prefix):
+        why = "backups there are encrypted, and no recipients are known for this one"
+    else:
+        return ()
+    hint = "name them with --encrypt-to, or use --file"
+    raise ConfigurationError(f"reseal into {store.location}", why, hint=hint)
+
+
 def store_copy(
-    store: Store,
+    writer: SnapshotWriter,
     prefix: str,
-    make_copy: Callable[[], ResealedArchive],
+    copy: ResealedArchive,
     backup: BackupName,
     prove_copy: Callable[[SnapshotSource], ProvenBackup],
-    context: RunContext,
     signing_key: SigningKey | None = None,
-    recipients: tuple[str, ...] = (),
 ) -> Receipt:
     """Store a resealed copy below `prefix`, in its own class, and verify it there.
 
     The receipt is written last, so that a copy that cannot be opened never counts. Such a copy is deleted. A
     statement beside the copy names the original.
     """
-    key = stored_key(
-        backup_key(prefix, backup.taken, backup.id, BREAK_GLASS_KIND), encrypted=bool(recipients)
-    )
-    copies: list[ResealedArchive] = []
-
-    def read() -> Proven:
-        copies.append(make_copy())
-        return encrypted(_with_contents(copies[-1].chunks), recipients)
-
+    store, context = writer.store, writer.context
+    key = writer.key_for(backup_key(prefix, backup.taken, backup.id, BREAK_GLASS_KIND))
+    for earlier in (stored_key(key, encrypted=encrypted) for encrypted in (False, True)):
+        with suppress(ObjectNotFoundError):
+            store.head(earlier)
+            hint = "delete that copy and its receipt first, if its keys are lost"
+            why = "this backup was resealed before"
+            raise ObjectExistsError(f"write {store.location}/{earlier}", why, hint=hint)
+    _, contents = writer.write(key, lambda: _with_contents(copy.chunks))
     try:
-        store.head(key)
-    except ObjectNotFoundError:
-        _, contents = transfer_with_restarts(store, key, read, context)
-    else:
-        hint = "delete that copy and its receipt first, if its keys are lost"
-        raise ObjectExistsError(f"write {store.location}/{key}", "this backup was resealed before", hint=hint)
-    try:
-        proven = prove_copy(SnapshotSource(store, store.head(key), context))
+        proven = _prove_stored(writer, store.head(key), copy, contents, prove_copy)
     except BaoBackupError:
         try:
             store.delete(key)
         except StorageError as error:  # as a lock: the failed proof matters more
             context.reporter.report(f"warning: {key} stays, without a receipt: {error.why}")
         raise
-    copy = copies[-1]
     namespace, cluster = prefix.split("/")[-2:]
     tool = f"bao-backup {__version__}"
     resealed = ResealedBackup(
@@ -161,13 +193,53 @@ def store_copy(
     attest(store, AttestationKind.RESEALED, key, proven.contents.sha256, resealed, signing_key)
     receipt = adopted_receipt(
         key,
-        contents if recipients else proven.contents,
+        contents if writer.recipients else proven.contents,
         identity_of(namespace, cluster, None),
         Verification(level=VerifyLevel.FULL, time=context.clock.now()),
         tool,
     )
     store.create(receipt_key(key), encode_receipt(receipt))
     return receipt
+
+
+def _prove_stored(
+    writer: SnapshotWriter,
+    stored: Stored,
+    copy: ResealedArchive,
+    sent: Contents,
+    prove_copy: Callable[[SnapshotSource], ProvenBackup],
+) -> ProvenBackup:
+    """Prove that the new keys open the stored copy.
+
+    Without an identity for it, prove the snapshot that was encrypted, and that the store has what was sent.
+    """
+    store, context = writer.store, writer.context
+    if not writer.recipients or can_decrypt(context.identities, writer.recipients):
+        return prove_copy(SnapshotSource(store, stored, context))
+    built = _BuiltCopy(replace(stored, key=plain_key(stored.key), size=sent.size), copy.build)
+    proven = prove_copy(SnapshotSource(built, built.stored, context))
+    if proven.contents.sha256 != sent.sha256 or read_back(store, stored, context) != stored_as(sent):
+        why = "it differs from the copy that the new keys open"
+        raise StoredDiffersError(f"verify {store.location}/{stored.key}", why, hint="reseal it again")
+    return proven
+
+
+@dataclass(frozen=True)
+class _BuiltCopy:
+    """A `Readable` that builds the copy for each read, so that no plain snapshot reaches a disk."""
+
+    stored: Stored
+    chunks: Callable[[], Iterator[bytes]]
+    location: str = ""
+
+    def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:  # noqa: ARG002 - as of a store
+        return self.chunks()
+
+    def head(self, key: str) -> Stored:  # noqa: ARG002 - as of a store
+        return self.stored
+
+    def list(self, prefix: str) -> Iterator[Stored]:  # noqa: ARG002 - as of a store
+        yield self.stored
 
 
 def _with_contents(chunks: Iterator[bytes]) -> Proven:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+import math
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import is_encrypted, plain_key
@@ -13,6 +14,9 @@ from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
+
+#: So many receipts of earlier copies are read, evenly spread. If one has other recipients, all are.
+_MAX_SAMPLES = 32
 
 
 def recipient_warnings(
@@ -34,10 +38,14 @@ def recipient_warnings(
         context: of the run.
     """
     if not recipients:
-        yield from describe_plain_copies(copied, backups, store.location)
+        yield from describe_plain_copies(copied, backups, copies, store.location)
         return
     selected = {plain_key(backup.key) for backup in backups}
-    earlier = (copy.key for copy in copies if copy.good and plain_key(copy.key) in selected)
+    earlier = [
+        copy.key
+        for copy in copies
+        if copy.good and is_encrypted(copy.key) and plain_key(copy.key) in selected
+    ]
 
     def recipients_of(key: str) -> tuple[str, ...] | None:
         if context.cancellation.peek() is not None:
@@ -49,6 +57,14 @@ def recipient_warnings(
         except (StorageError, VerificationError):
             return ()
 
-    found = concurrently(recipients_of, sorted(filter(is_encrypted, {*copied, *earlier})))
-    there = {key: actual for key, actual in found.items() if actual is not None}
-    yield from describe_other_recipients(recipients, there, store.location)
+    found: dict[str, tuple[str, ...] | None] = {}
+
+    def warnings_after(keys: Iterable[str]) -> list[str]:
+        found.update(concurrently(recipients_of, sorted(filter(is_encrypted, set(keys) - found.keys()))))
+        there = {key: actual for key, actual in found.items() if actual is not None}
+        return list(describe_other_recipients(recipients, there, store.location))
+
+    # Recipients change rarely. So a copy after each backup need not read the receipts of all earlier ones.
+    step = max(1, math.ceil(len(earlier) / _MAX_SAMPLES))
+    if warnings_after((*copied, *earlier[::step], *earlier[-1:])):
+        yield from warnings_after(earlier)

@@ -2,27 +2,29 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from datetime import datetime
 
 from bao_backup.core.catalog.attestation import SigningKey
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, is_encrypted, short_id
-from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreUnknownError, SafetyBackupError
-from bao_backup.core.errors.storage import StorageDeniedError, StorageError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
+from bao_backup.flows.catalog.stored_encryption import proven_recipients, seems_encrypted
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.ports import Store
+
+_IN_PLAINTEXT = (
+    "safety backup: it is stored in plaintext, although the newest backup there is encrypted; set"
+    " encryption.recipients in the document's target"
+)
 
 
 class SafetyBackup:
@@ -90,7 +92,7 @@ class SafetyBackup:
             raise InternalError("take a safety backup", "there is no store for it")
         self._context.reporter.report(f"backing up the old data to {self.place}")
         try:
-            settings = self._run_settings(proposal, self._context.clock.now())
+            settings = self._run_settings(store, proposal, self._context.clock.now())
         except StorageError as error:
             raise SafetyBackupError(
                 f"back up what is at {proposal.leader.address} first", str(error)
@@ -113,34 +115,30 @@ class SafetyBackup:
             doing = f"back up what is at {proposal.leader.address} first"
             raise SafetyBackupError(doing, str(error)) from error
         finally:
-            self.warnings = tuple(f"safety backup: {warning}" for warning in flow.warnings)
+            self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
         if taken.found:
             why = f"another start of this run has backed up what was there ({self.key}), and may have sent it"
             raise RestoreUnknownError(f"restore {self._settings.namespace}/{self._settings.name}", why)
         self._context.reporter.report(f"the safety backup is {self.key}")
 
-    def _recipients_there(self, proposal: Proposal, place: BackupLocation) -> tuple[str, ...]:
+    def _recipients_there(self, store: Store, proposal: Proposal, place: BackupLocation) -> tuple[str, ...]:
         """Those of the restored backup: a URL does not say that its target encrypts.
 
         Raises SafetyBackupError if it seems to, and no given identity could open the safety backup.
         """
         if place == self._settings.source and is_encrypted(proposal.stored.key):
-            recipients = proposal.receipt.recipients if proposal.receipt else ()
-            if can_decrypt(self._context.identities, recipients):
+            if recipients := proven_recipients(proposal.receipt, self._context.identities):
                 return recipients
-        elif self._settings.uid or not self._newest_is_encrypted(place.prefix):
-            return ()  # a document says what it wants
+        elif not seems_encrypted(store, place.prefix):
+            return ()
+        elif self._settings.uid:  # a document says what it wants
+            self.warnings += (_IN_PLAINTEXT,)
+            return ()
         why = "backups there are encrypted, and no recipients are known for this one"
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"
         raise SafetyBackupError(f"back up the old data to {self.place}", why, hint=hint)
 
-    def _newest_is_encrypted(self, prefix: str) -> bool:
-        with suppress(StorageDeniedError):  # a restore by key needs no right to list
-            backups = catalogue(self._store.list(prefix) if self._store else (), prefix)
-            return any(is_encrypted(each.key) for each in newest_good(backups))
-        return False
-
-    def _run_settings(self, proposal: Proposal, now: datetime) -> RunSettings:
+    def _run_settings(self, store: Store, proposal: Proposal, now: datetime) -> RunSettings:
         """The safety backup as a run of its own."""
         settings = self._settings
         # Each restore by command is a new one, even within the same second.
@@ -153,7 +151,8 @@ class SafetyBackup:
         if settings.safety is None:
             raise InternalError("take a safety backup", "it has no location")
         target = settings.safety.target
-        target = target.encrypting_to(target.recipients or self._recipients_there(proposal, settings.safety))
+        if not target.recipients:
+            target = target.encrypting_to(self._recipients_there(store, proposal, settings.safety))
         return RunSettings(
             namespace=settings.namespace,
             name=settings.name,

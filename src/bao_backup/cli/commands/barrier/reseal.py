@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 from base64 import b64encode
 from collections.abc import Callable, Sequence
@@ -14,17 +15,20 @@ from bao_backup.adapters.keys.recipients import check_recipient, encrypt_each
 from bao_backup.adapters.new_file import check_new_file, new_file
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.destination import open_destination
+from bao_backup.cli.selection.encryption import encrypt_option
 from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options
-from bao_backup.cli.selection.target import open_target
+from bao_backup.cli.variables import ENCRYPT_TO
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import combine
-from bao_backup.core.catalog.names import cluster_prefix, is_encrypted, parse_key
+from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.prove import ProvenBackup
-from bao_backup.flows.barrier.reseal import ResealedArchive, prove_all, reseal, store_copy
+from bao_backup.flows.barrier.reseal import ResealedArchive, prove_all, recipients_of_copy, reseal, store_copy
 from bao_backup.flows.barrier.unseal import unseal
 from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.terminal.output import output_option, print_message, print_result
 
 EPILOG = """\b
@@ -52,12 +56,13 @@ ProveCopy = Callable[[SnapshotSource], ProvenBackup]
     metavar="URL",
     help="Write the copy into this target, in the class break-glass. Uses the environment's credentials.",
 )
+@encrypt_option("the copy in --into")
 @click.option(
     "--recipient",
     "recipients",
     multiple=True,
     metavar="AGE|FILE",
-    help="Encrypt a new key for this age recipient, or for the PGP key in this file. Once for each key.",
+    help="Encrypt a new key for this age or SSH key, or for the PGP key in this file. Once for each key.",
 )
 @output_option
 def reseal_command(
@@ -77,6 +82,8 @@ def reseal_command(
     The original backup is not changed.
     """
     scheme = _check(shares, threshold, file, into, recipients)
+    if file is not None:
+        _refuse_encryption_of_file(opening.backups)
     aes = load_aes_gcm()
     with opening.open(what) as opened:
         seal = ShamirSeal(scheme, secrets.token_bytes(scheme.random_size), aes)
@@ -88,7 +95,7 @@ def reseal_command(
         copy_location = (
             _write_file(file, opened, seal, prove_copy)
             if file
-            else _store(into or "", opened, seal, prove_copy)
+            else _store(into or "", opening.backups, opened, seal, prove_copy)
         )
     print_message(f"{copy_location}: the new keys open it; they are printed once, and stored nowhere")
     keys = [b64encode(share).decode() for share in seal.shares]
@@ -119,6 +126,15 @@ def _check(
     return ShareScheme(shares=shares, threshold=threshold)
 
 
+def _refuse_encryption_of_file(source: ClusterSelection) -> None:
+    """Raise ConfigurationError for --encrypt-to beside --file, and warn of its variable."""
+    hint = "use --into file:///FOLDER, or encrypt the file with age"
+    if source.recipients:
+        raise ConfigurationError("use --encrypt-to", "--file writes a plain snapshot", hint=hint)
+    if os.environ.get(ENCRYPT_TO):
+        print_message(f"warning: {ENCRYPT_TO} has no effect on --file, which writes a plain snapshot; {hint}")
+
+
 def _reseal(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
     """Prove the backup, warn of what the new keys will not cover, and return the copy."""
     archive = reseal(opened.source, opened.unsealed, seal)
@@ -142,27 +158,18 @@ def _write_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: 
     return str(file)
 
 
-def _store(url: str, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy) -> str:
+def _store(
+    url: str, source: ClusterSelection, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy
+) -> str:
     """Write the copy into another target, beside the cluster's other backups."""
-    copy_location, key = opened.named.selected, opened.named.stored.key
-    backup = None if copy_location is None else parse_key(key, copy_location.prefix)
-    if copy_location is None or backup is None:
+    origin, key = opened.named.selected, opened.named.stored.key
+    backup = None if origin is None else parse_key(key, origin.prefix)
+    if origin is None or backup is None:
         why = "--into needs a backup from a store: a file has no cluster and time"
         raise ConfigurationError("reseal a file", why, hint="use --file, or name the backup by its key")
-    target = open_target(ClusterSelection(target=url))
-    prefix = cluster_prefix(target.path_prefix, copy_location.namespace, copy_location.name)
-    recipients = opened.source.receipt.recipients if opened.source.receipt else ()
-    if is_encrypted(key) and not recipients:
-        why = "the backup is encrypted, and no receipt names the recipients for its copy"
-        raise ConfigurationError("reseal into a target", why, hint="use --file")
-    receipt = store_copy(
-        target.store,
-        prefix,
-        lambda: _reseal(opened, seal),
-        backup,
-        prove_copy,
-        opened.source.context,
-        copy_location.signing_key,
-        recipients,
-    )
-    return f"{target.store.location}/{receipt.key}"
+    into, context = open_destination(source, origin, url), opened.source.context
+    prefix = cluster_prefix(into.path_prefix, origin.namespace, origin.name)
+    recipients = into.target.recipients or recipients_of_copy(opened.source, into.store, prefix)
+    writer = SnapshotWriter(into.store, recipients, context)
+    receipt = store_copy(writer, prefix, _reseal(opened, seal), backup, prove_copy, origin.signing_key)
+    return f"{into.store.location}/{receipt.key}"
