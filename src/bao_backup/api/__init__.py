@@ -23,7 +23,7 @@ from bao_backup.core.catalog.retention import Plan as RetentionPlan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.check.report import CheckLine, CheckReport, LineState
 from bao_backup.core.drill.result import DrillLevel, DrillResult
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.recovery.history import ChangeKind, SecretChange, UnopenedBackup
 from bao_backup.core.recovery.plan import Action as RestoreAction
 from bao_backup.core.recovery.plan import Step as RestoreStep
@@ -48,6 +48,7 @@ __all__ = [
     "DrillLevel",
     "DrillResult",
     "History",
+    "InterruptedRunError",
     "Keys",
     "LineState",
     "OpenBackup",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -32,6 +32,7 @@ from bao_backup.flows.recovery.many import ManyRestore
 from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
+from bao_backup.wiring import identities_in
 
 
 @dataclass(frozen=True)
@@ -189,7 +190,9 @@ class OpenBackup:
     @contextmanager
     def _reading(self) -> Iterator[SnapshotSource]:
         with operation(self._progress) as context:
-            source = replace(self._source, context=context)
+            source = replace(
+                self._source, context=context._replace(identities=self._source.context.identities)
+            )
             with unless_damaged(source, SecretNotInBackupError, SealUnsupportedError):
                 yield source
 
@@ -208,9 +211,16 @@ class OpenBackup:
         self.warnings.append(message.removeprefix("warning: "))
 
 
-def open_snapshot(file: Path, keys: Keys, *, progress: OnProgress | None = None) -> OpenBackup:
-    """Open a snapshot in a file with its keys. `progress` is for this and all later operations."""
-    snapshot = SnapshotFile(file)
-    return OpenBackup(
-        lambda context: open_source(snapshot, snapshot.head(str(file)), context), keys, progress
-    )
+def open_snapshot(
+    file: Path, keys: Keys, *, identities: Sequence[Path] = (), progress: OnProgress | None = None
+) -> OpenBackup:
+    """Open a snapshot in a file with its keys. `progress` is for this and all later operations.
+
+    `identities` are files with the private keys that decrypt an encrypted backup.
+    """
+    snapshot, loaded = SnapshotFile(file), identities_in(identities)
+
+    def find(context: RunContext) -> SnapshotSource:
+        return open_source(snapshot, snapshot.head(str(file)), context._replace(identities=loaded))
+
+    return OpenBackup(find, keys, progress)

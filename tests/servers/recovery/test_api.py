@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from tests.harness.age import person
 from tests.servers.recovery.accident import SETTINGS, Accident
 
 from bao_backup.api import (
@@ -27,10 +28,13 @@ def access(accident: Accident) -> tuple[Server, Keys]:
     return Server(tuple(cluster.addresses), accident.token, cluster.ca_file), Keys(unseal_keys=accident.keys)
 
 
-def test_a_folder_is_found_read_and_restored(accident: Accident, tmp_path, capfd) -> None:
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_a_folder_is_found_read_and_restored(accident: Accident, tmp_path, capfd, encrypted) -> None:
     """Nothing is written without a confirmation, and nothing is printed."""
     server, keys = access(accident)
-    catalogue = open_catalogue(tmp_path.as_uri(), "default/vault")
+    owner = person(tmp_path / "identity")
+    encryption = {"encrypt_to": [owner.recipient], "identities": [owner.identity]} if encrypted else {}
+    catalogue = open_catalogue(tmp_path.as_uri(), "default/vault", **encryption)
     accident.put("app/db", {"password": "hunter2", "rate": 0.5}, SETTINGS)
     before = accident.secret("app/db")
     old = catalogue.open_backup(catalogue.back_up(server).key, keys)
