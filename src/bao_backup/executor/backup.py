@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
+from bao_backup.core.catalog.continuity import FORK_ADVICE
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
@@ -26,6 +27,7 @@ from bao_backup.core.schedule.expiry import earliest_first
 from bao_backup.executor.frame import run_framed
 from bao_backup.executor.retention import apply_retention
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
+from bao_backup.flows.catalog.holds.read import describe_fork
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.catalog.last_checks import last_drill, last_verification
 from bao_backup.flows.catalog.sharing import describe_sharing
@@ -177,6 +179,8 @@ def _finish(
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
     warnings += watch.describe_loss(settings)
     backups, fault = _list_backups(settings.prefix, store, taken)
+    if forked := describe_fork(store, backups):
+        warnings += (f"{forked}; retention is on hold: {FORK_ADVICE}",)
     if sharing := describe_sharing(store, of_one_slot(backups)):
         warnings += (sharing,)
     else:
@@ -213,6 +217,7 @@ def _finish(
     return replace(
         result,
         shrunk=marked.rpartition("/")[2],
+        forked=forked,
         encryption_stopped=stopped,
         last_verified=verified,
         last_drilled=drilled,

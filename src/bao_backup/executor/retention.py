@@ -8,6 +8,7 @@ from datetime import timedelta
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.catalog.retention import sparing
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.waiting import count_waiting
 from bao_backup.core.errors.base import BaoBackupError, InternalError
@@ -45,6 +46,7 @@ def apply_retention(
         plan, unread, receipts = justified_plan(
             store, backups, policy, clock.now(), cluster_id=cluster_id, trusted=trusted, stop=stop
         )
+        plan = sparing(plan, taken.receipt.key)
         if plan.dropped:
             refuse_wrong_clock(_server_clock_offset(bao, clock), "server")
             refuse_wrong_clock(_store_clock_offset(store, taken, clock), "store")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Set as AbstractSet
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -27,6 +28,7 @@ from bao_backup.wiring import store_of, trusted_keys_of
 
 if TYPE_CHECKING:  # a manager's run reads no document
     from bao_backup.core.resolve.local import CopyRun, SlotRuns
+    from bao_backup.core.restore.settings import BackupLocation
 
 
 def run_backups(
@@ -84,59 +86,86 @@ def _everywhere(
         first = tried[PRIMARY]
         too = (f"the target {each.name} failed, too: {each.message}" for each in failures[1:])
         return first._replace(result=replace(first.result, warnings=(*too, *first.result.warnings)))
-    if name == PRIMARY:
-        copies = dict(_copy_all(runs.copies, context, environment))
-        failures = [_failure(target, each) for target, each in copies.items() if not each.succeeded]
-        warnings = [f"the copy to the target {each.name} failed: {each.message}" for each in failures]
-        for target, copied in copies.items():
-            warnings += (f"the copy to the target {target}: {each}" for each in copied.warnings)
-    else:
-        warnings = [
-            f"the target {each.name} failed, so {name} has the backup: {each.message}" for each in failures
-        ]
-        result = replace(result, target=name)
+    warnings = [
+        f"the target {each.name} failed, so {name} has the backup: {each.message}" for each in failures
+    ]
+    result = replace(result, target="" if name == PRIMARY else name)
+    dead = {failure.name for failure in failures}
+    for target, copied in _copy_all(runs, name, dead, context, environment):
+        if not copied.succeeded:
+            failures.append(_failure(target, copied))
+            warnings.append(f"the copy to the target {target} failed: {failures[-1].message}")
+        warnings += (f"the copy to the target {target}: {warning}" for warning in copied.warnings)
+        result = replace(result, shrunk=result.shrunk or copied.shrunk, forked=result.forked or copied.forked)
     return RunOutcome(
         replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings)), None
     )
 
 
 def _copy_all(
-    copies: Mapping[str, CopyRun], context: RunContext, environment: Mapping[str, str]
+    runs: SlotRuns, source: str, dead: AbstractSet[str], context: RunContext, environment: Mapping[str, str]
 ) -> Iterator[tuple[str, Result]]:
-    for name, run in copies.items():
+    """Copy from the target `source`, which has the new backup, to all others that have not failed."""
+    dead = set(dead)
+    # Fallbacks first: they hand their own backups to the primary target, and a dead one is asked only once.
+    for name in sorted(runs.copies, key=lambda name: name not in runs.fallbacks):
+        if name == source or name in dead:
+            continue
+        run = runs.copies[name]
         context.cancellation.limit(run.settings.deadline_seconds)
         started = context.clock.now()
+        others = {
+            other: place for other, place in runs.fallbacks.items() if other not in {name, source, *dead}
+        }
+        copy = partial(_copy, run, runs.fallbacks.get(source), others, started, context, environment)
         try:
-            result = context.cancellation.wait_for(partial(_copy, run, started, context, environment))
+            result = context.cancellation.wait_for(copy)
         except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
             if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
                 return
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
             result = failed(known, started=started, finished=context.clock.now())
-        if result is not None:
-            yield name, result
+            dead.add(name)
+        yield name, result
 
 
 def _copy(
-    run: CopyRun, started: datetime, context: RunContext, environment: Mapping[str, str]
-) -> Result | None:
-    """None if the target's own schedule has had no slot since its newest copy."""
+    run: CopyRun,
+    fallback: BackupLocation | None,
+    other_fallbacks: Mapping[str, BackupLocation],
+    started: datetime,
+    context: RunContext,
+    environment: Mapping[str, str],
+) -> Result:
+    """Copy from the primary target, or from the `fallback` that took its place, and from the other ones."""
     from bao_backup.core.resolve.overrides import copies_with
     from bao_backup.executor.selected import OpenTarget, SelectedBackups
     from bao_backup.executor.tasks import copy
+    from bao_backup.executor.tasks.copy_route import Role
 
     settings = run.settings
-    first = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
+    if fallback is None:
+        first = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
+    else:
+        first = copy.open_one_of_several(fallback, environment)
     trusted = trusted_keys_of(settings.trusted_keys)
     selected = SelectedBackups(
-        first, settings.namespace, settings.name, None, trusted, settings.signing_key, settings
+        first, settings.namespace, settings.name, settings.retention, trusted, settings.signing_key, settings
     )
-    wanted = copies_with(run.spec, Selection(), started)
-    order = copy.CopyOrder(selected, copy.open_second(settings, environment), wanted, settings.secondary)
+    order = copy.CopyOrder(
+        selected,
+        copy.open_second(settings, environment),
+        copies_with(run.spec, Selection(), started),
+        settings.secondary,
+        Role.PRIMARY if fallback is None else Role.FALLBACK,
+        other_fallbacks,
+        environment,
+    )
     planned = copy.plan(order, context)
     newest = max((each.modified for each in planned.copies if each.good), default=None)
-    if run.schedule is not None and newest is not None and run.schedule.next_after(newest) > started:
-        return None
+    waits = run.schedule is not None and newest is not None and run.schedule.next_after(newest) > started
+    if waits and planned.handover is None:
+        return copy.result_of(copy.not_due(order, planned), started, context.clock.now())
     result = copy.result_of(copy.execute(order, planned, context), started, context.clock.now())
     context.reporter.report(result.message)
     return result

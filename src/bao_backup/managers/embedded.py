@@ -139,6 +139,7 @@ class LocalManager:
                 trigger=run.trigger,
                 number=run.number,
                 earlier=run.earlier,
+                fallback=run.target,
             )
         )
 

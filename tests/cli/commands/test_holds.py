@@ -45,9 +45,9 @@ def second(command, world):
     def run(*arguments):
         return command(*arguments, "--target", folder.as_uri(), config=None)
 
-    def copy():
+    def copy(warnings=0):
         answer = command("copy", "--into", folder.as_uri())
-        assert (answer.code, "warning" in answer.err) == (0, False)
+        assert (answer.code, answer.err.count("warning")) == (0, warnings), answer.err
         return {(each["kind"], each["backup"]) for each in report(run)["holds"]}
 
     run.copy = copy
@@ -218,20 +218,20 @@ def test_a_selection_does_not_skip_a_shrunk_backup(command, world, second, keys)
         for file in (world.folder / "second").glob(f"{key}*"):
             file.unlink()
     since = ("--since", keys[2].rpartition("/")[2][:20])
-    assert [each["key"] for each in command("copy", *into, *since, "-o", "json").json] == [keys[2], keys[1]]
+    assert [each["key"] for each in command("copy", *into, *since, "-o", "json").json] == [keys[1], keys[2]]
     assert second("prune", "--max-count", "1").code == 0
     assert (world.folder / "second" / keys[0]).exists()
 
 
 def test_the_next_copy_gets_the_mark_of_a_damaged_backup(command, world, second, keys):
-    """Until somebody accepts it there."""
+    """Until somebody accepts it there. Each copy warns of the hold, and of the backup that it leaves out."""
     file = world.target / keys[1]
     file.write_bytes(file.read_bytes()[:-1])
     answer = command("copy", "--into", (world.folder / "second").as_uri())
     assert answer.code == 6
     assert f"bao-backup accept {keys[2].rpartition('/')[2]}" in answer.err
-    assert second.copy() == {("shrunk", keys[2])}
+    assert second.copy(warnings=2) == {("shrunk", keys[2])}
     assert second("prune", "--max-count", "1").code == 0
     assert (world.folder / "second" / keys[0]).exists()
     assert second("accept", keys[2]).code == 0
-    assert second.copy() == set()
+    assert second.copy(warnings=1) == set()

@@ -50,7 +50,7 @@ def test_each_target_gets_a_copy_and_keeps_by_its_own_rules(command, world, conf
 
 
 def test_a_fallback_takes_the_backup_and_somebody_is_told(command, world, configure):
-    """Exit 0. The backup stays where it was made, and the end of the trouble is told, too."""
+    """Exit 0. The others get the backup as soon as they can, and the end of the trouble is told, too."""
     configure(plain={}, offsite={"fallback": True})
     world.target.rmdir()
     with Hook() as hook:
@@ -58,12 +58,13 @@ def test_a_fallback_takes_the_backup_and_somebody_is_told(command, world, config
         key = answer.json["key"]
         assert (answer.code, answer.json["target"], backups(world, "offsite")) == (0, "offsite", {key})
         assert "warning: the target primary failed" in answer.err
+        assert backups(world, "plain") == {key}
         assert hook.told() == [("firing", "PrimaryTargetFailing", "default/prod")]
         world.target.mkdir()
         again = command("backup", "-o", "json", "--notify", hook.address).json
         assert hook.told()[1:] == [("resolved", "PrimaryTargetFailing", "default/prod")]
     assert (again["target"], again["warnings"]) == ("", [])
-    assert (backups(world), backups(world, "offsite")) == ({again["key"]}, {key, again["key"]})
+    assert backups(world) == backups(world, "offsite") == backups(world, "plain") == {key, again["key"]}
 
 
 def test_a_dead_secondary_costs_nothing_and_catches_up(command, world, configure):

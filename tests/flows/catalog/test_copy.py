@@ -9,11 +9,12 @@ from tests.flows.limited_stores import MisreadStore
 from tests.flows.site import EARLIER, PREFIX, Site, snapshot
 
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.copies import missing_copies
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
-from bao_backup.flows.catalog.copy import CopyFlow, is_same_place, missing_copies, missing_statements
+from bao_backup.flows.catalog.copy import CopyFlow, is_same_place, missing_statements
 from bao_backup.flows.catalog.holds.pins import pin_backup
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
 from bao_backup.ports import Store

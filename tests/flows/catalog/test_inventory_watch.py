@@ -17,7 +17,7 @@ from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.snapshot.contents import Area, Inventory
 from bao_backup.core.snapshot.inventory_change import AreaChange
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
-from bao_backup.flows.catalog.inventory_watch import mark_if_shrunk
+from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 
 MOUNT = "logical/0b3c9a1e-0000-4000-8000-000000000001"
 ONE = RetentionPolicy(max_count=1)
@@ -31,7 +31,10 @@ def holding(entries: int) -> Inventory:
 def watched(site: Site, key: str = KEY, trusted: tuple[PublicKey, ...] = ()) -> tuple[AreaChange, ...]:
     """The loss that this backup's run finds."""
     receipt = decode_receipt(site.body(receipt_key(key)), key)
-    return mark_if_shrunk(site.store, receipt, site.catalogue(), 50, trusted=trusted)[0]
+    watch = InventoryWatch(site.store, PREFIX, 50, trusted=trusted)
+    watch.compare(receipt)
+    assert not watch.fault
+    return watch.lost
 
 
 def dropped(site: Site) -> set[str]:

@@ -201,10 +201,15 @@ class LocalRuntime:
         if document is None or document.spec.backup is None:
             raise InternalError(f"start {run.name}", "its cluster has no valid document")
         as_run = StartRun(
-            name=run.name, key="", slot=self._clock.now(), trigger=Trigger.MANUAL, earlier=run.earlier
+            name=run.name,
+            key="",
+            slot=self._clock.now(),
+            trigger=Trigger.MANUAL,
+            earlier=run.earlier,
+            target=run.source,
         )
         task = task_of_run(run.name) or Task.CHECK
-        document = document_for(task, document, run.target)
+        document = document_for(task, document, run.target, run.source)
         assert document.spec.backup is not None  # noqa: S101 - as before
         command, environment = command_of(task, document.spec.backup), self._environment(document, as_run)
         self.executors.start(uid, run.name, command.seconds, environment, command.arguments)

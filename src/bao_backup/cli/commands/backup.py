@@ -123,10 +123,12 @@ def backup_command(  # noqa: PLR0913 - one for each option
 
         with open_document(source.config, source.cluster) as document:
             secrets = secrets_beside(source.config, source.secrets)
+            spec = document.spec.backup
+            named = source.target_name if spec and source.target_name in spec.fallback_names else ""
             runs = runs_of_slot(
                 document_at(document, source.target_name),
                 secrets,
-                lambda each: adjusted(replace(each, trigger=Trigger.MANUAL)),
+                lambda each: adjusted(replace(each, trigger=Trigger.MANUAL, fallback=named)),
             )
         _refuse_during_restore(runs.backups[PRIMARY], state, by_default=by_default)
         return runs._replace(copies={}) if source.target_name else runs

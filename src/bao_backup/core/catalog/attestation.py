@@ -42,7 +42,9 @@ class AttestationKind(StrEnum):
     DAMAGED = "damaged"
     #: It holds far less than the backup before it, and nobody has accepted that.
     SHRUNK = "shrunk"
-    #: A person deleted that mark.
+    #: Its Raft index is behind that of the cluster's backup before it, and nobody has accepted that.
+    FORKED = "forked"
+    #: A person deleted those marks.
     ACCEPTED = "accepted"
     #: A person deleted the backup's pins.
     UNPINNED = "unpinned"
@@ -52,6 +54,10 @@ class AttestationKind(StrEnum):
     DRILLED = "drilled"
     #: The backup is a copy of another one under new unseal keys.
     RESEALED = "resealed"
+    #: This target took the backup as a fallback. The statement stays here: no copy has it.
+    FALLBACK = "fallback"
+    #: The backup came from a fallback target without a trusted signature, so it justifies no deletion.
+    RELAYED = "relayed"
     #: A person deleted the backup, because it was bad. The history keeps this statement.
     DISCARDED = "discarded"
 

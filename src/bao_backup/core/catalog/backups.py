@@ -72,6 +72,12 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     archived: bool = False
     #: It holds far less than the backup before it. Until somebody accepts that, retention drops no older one.
     shrunk: bool = False
+    #: Its Raft index is behind the previous backup's. Until somebody accepts that, retention drops nothing.
+    forked: bool = False
+    #: This target took it as a fallback, so the other targets get their copies from here.
+    taken_by_fallback: bool = False
+    #: It came from a fallback target without a trusted signature, so it justifies no deletion.
+    relayed: bool = False
     #: The times at which every stored byte was read again and was right, the oldest first.
     verified: tuple[datetime, ...] = ()
     #: The times at which `prove` opened the whole backup, the oldest first.
@@ -87,6 +93,11 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     def misdated(self) -> bool:
         """Whether the key names a time well after the object was stored: it never counts as newest."""
         return self.taken - self.modified > LATEST_SLOT
+
+    @property
+    def marked(self) -> bool:
+        """Whether it does not continue the backups before it, and waits for `accept`."""
+        return self.shrunk or self.forked
 
     @property
     def good(self) -> bool:

@@ -7,10 +7,13 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.holds import PINNED
+from bao_backup.core.catalog.names import KINDS_BY_NAME, attestation_key, named_statements, plain_key
 from bao_backup.core.catalog.retention import plan_retention
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.catalog.selection import Selection
 
 
 def missing_copies(
@@ -19,6 +22,60 @@ def missing_copies(
     """The good backups that have no good copy, the newest first."""
     there = {plain_key(copy.key) for copy in copies if copy.proven}
     return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in there)
+
+
+def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredBackup, ...]:
+    """The backups as they count in another target. `signed`: each one needs a trusted signature."""
+    return tuple(
+        replace(backup, relayed=True) if backup.taken_by_fallback and not signed else backup
+        for backup in backups
+    )
+
+
+def offered_by_fallback(
+    backups: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, signed: bool
+) -> tuple[StoredBackup, ...]:
+    """What another target, which holds `copies`, takes from a fallback: only what that took itself.
+
+    Whoever writes to the fallback can claim that of any name. So a backup of a class that retention never
+    deletes stays there, and an unsigned one replaces nothing that came from elsewhere. Of the statements,
+    only signatures and pins go along: the other target judges a backup by itself.
+    """
+    taken = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
+    own = (
+        replace(backup, attestations=_offered_statements(backup), unknown=())
+        for backup in backups
+        if backup.taken_by_fallback
+        and backup.kind not in KINDS_BY_NAME
+        and plain_key(backup.key) not in taken
+    )
+    return as_copies(own, signed=signed)
+
+
+def wanted_copies(
+    backups: Sequence[StoredBackup],
+    copies: Sequence[StoredBackup],
+    selection: Selection,
+    policy: RetentionPolicy | None,
+    now: datetime,
+) -> tuple[StoredBackup, ...]:
+    """The selected backups that the policy would keep, and the marked ones since the oldest copy.
+
+    A later backup may have caught up with a fork's index, so only the marked one shows it. All are newest
+    first.
+    """
+    wanted = selection.of(backups)
+    if policy is not None:
+        wanted = kept_there(wanted, copies, policy, now)
+    if not wanted or not copies:
+        return wanted
+    keys = {backup.key for backup in wanted}
+    oldest, newest = copies[-1].taken, wanted[0].taken
+    return tuple(
+        backup
+        for backup in backups
+        if backup.key in keys or (backup.marked and oldest < backup.taken < newest)
+    )
 
 
 def kept_there(
@@ -35,3 +92,8 @@ def kept_there(
     )
     dropped = keys & {decision.backup.key for decision in planned.dropped}
     return tuple(backup for backup in wanted if backup.key not in dropped)
+
+
+def _offered_statements(backup: StoredBackup) -> tuple[str, ...]:
+    names = named_statements(backup.attestations, {AttestationKind.TAKEN, PINNED})
+    return tuple(attestation_key(*name) for name in names)

@@ -66,6 +66,34 @@ class ShrunkBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     tool: str
 
 
+class ForkSide(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """Where one of two backups stands in its cluster's Raft log."""
+
+    index: int
+    term: int
+    #: The addresses of its Raft servers. A restored copy may have the same names.
+    servers: tuple[str, ...]
+
+
+class ForkedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """`forked`: its Raft index is behind that of the backup before. `bao-backup accept` deletes it."""
+
+    time: Moment
+    #: The key of the backup before.
+    previous: str
+    before: ForkSide
+    after: ForkSide
+    tool: str
+
+
+class FallbackBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """`fallback` and `relayed`: a fallback target took the backup. Both count by their names alone."""
+
+    #: The end of that run.
+    time: Moment
+    tool: str
+
+
 class DrilledBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     """`drilled`: the backup was restored into an isolated server."""
 

@@ -6,20 +6,26 @@ A hold ends when its mark is deleted, so that the right to write alone ends none
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import StrEnum
 
 from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
+from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.snapshot.inventory_change import AreaChange
 from bao_backup.core.text import time_in_words
 from bao_backup.core.values import Moment, Value
 
 #: The kind in the name of a pin. A pin is plain JSON, and no attestation.
 PINNED = "pinned"
-#: The kind of a release -> the kind of the marks that it ends.
-RELEASES: dict[str, str] = {
-    AttestationKind.ACCEPTED: AttestationKind.SHRUNK,
-    AttestationKind.UNPINNED: PINNED,
+#: The kinds of marks on a backup that does not continue those before it.
+MARKS = frozenset[str]({AttestationKind.SHRUNK, AttestationKind.FORKED})
+#: The kind of a release -> the kinds of the marks that it ends.
+RELEASES: dict[str, frozenset[str]] = {
+    AttestationKind.ACCEPTED: MARKS,
+    AttestationKind.UNPINNED: frozenset({PINNED}),
 }
 #: A release outlives its backup so long: for the next copy, and for a yearly report.
 RELEASE_LASTS = timedelta(days=400)
@@ -42,6 +48,9 @@ class EndedMark(Value, frozen=True, kw_only=True):
     sha256: str
     #: What it said, for people.
     said: str
+    #: As in the mark, so that another target recognises its own mark of the same event. Empty for a pin.
+    previous: str = ""
+    areas: tuple[AreaChange, ...] = ()
 
 
 class ReleasedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -60,6 +69,8 @@ class HoldKind(StrEnum):
     PINNED = "pinned"
     #: It also holds all older backups.
     SHRUNK = "shrunk"
+    #: It holds all backups of the cluster.
+    FORKED = "forked"
     DAMAGED = "damaged"
     #: An object beside it is of a kind that this version does not know.
     UNKNOWN = "unknown"
@@ -104,6 +115,27 @@ class Release(Value, frozen=True, kw_only=True, omit_defaults=False):
         """Who, when, why, and what it ended."""
         signed = f"; signed by {self.signed_by}" if self.signed_by else ""
         return f"{_sentence('', self.by, self.time, self.reason)} (was {'; '.join(self.ended)}){signed}"
+
+
+def marked_backups(backups: Iterable[StoredBackup], now: datetime) -> list[StoredBackup]:
+    """The backups whose marks are in force. The future never counts."""
+    return [backup for backup in backups if backup.marked and backup.taken <= now]
+
+
+def is_held_by(marked: StoredBackup, backup: StoredBackup) -> bool:
+    """Whether the marks of one backup keep another one, or that backup itself.
+
+    After a fork, nobody knows which side the later backups are of. After a loss, only earlier backups have
+    the data. A retried slot may be later than its name, so the time of the mark counts, too.
+    """
+    if marked.forked or age_order(backup) <= age_order(marked):
+        return True
+    return any(backup.taken < mark.moment for mark in named_statements(marked.attestations, MARKS))
+
+
+def describe_mark(marked: StoredBackup) -> str:
+    """What a listing tells of a marked backup: its name, and "has shrunk" or "has forked"."""
+    return f"{marked.key.rpartition('/')[2]} has {'forked' if marked.forked else 'shrunk'}"
 
 
 def _sentence(first: str, by: str, time: datetime | None, reason: str) -> str:

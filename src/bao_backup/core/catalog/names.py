@@ -40,7 +40,8 @@ _NAME = re.compile(
 )
 _ATTESTED = re.compile(
     r"(?P<key>.+\.snap(?:\.age)?)\."
-    r"(?P<what>taken|verified|damaged|shrunk|accepted|opened|drilled|resealed|pinned|unpinned|discarded)-"
+    r"(?P<what>taken|verified|damaged|shrunk|forked|accepted|opened|drilled|resealed|fallback|relayed"
+    r"|pinned|unpinned|discarded)-"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z\.json"
 )
 # It ends like a receipt, since a prune may write no other name. No release takes it for one.

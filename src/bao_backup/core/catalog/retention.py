@@ -16,8 +16,11 @@ The rules, in this order, separately for each class of backups (ordinary and `pr
    anyone who may write to the bucket may say that a backup is damaged, and must not make retention drop it.
 5. One that somebody pinned stays until its pin ends, and one that is locked until its lock ends. So does one
    with an object of an unknown kind beside it: a later version may hold backups in a new way.
-6. While a backup is marked because it holds far less than the one before it, no older one is dropped.
-7. A class that the policy does not name is neither counted nor dropped; none can name `pre-restore`.
+6. While a backup is marked because it holds far less than the one before it, no older one is dropped. While
+   one is marked as a fork, none is.
+7. One that came unsigned from a fallback target counts for itself alone: the good ones may push it out, but
+   it pushes out none, not even another one of its kind.
+8. A class that the policy does not name is neither counted nor dropped; none can name `pre-restore`.
 
 Hours, days, ISO weeks, months and years are those of the policy's time zone. A name that is not ours is never
 here.
@@ -32,8 +35,11 @@ from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from types import MappingProxyType
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.doubts import Doubt
+from bao_backup.core.catalog.holds import describe_mark, is_held_by, marked_backups
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
@@ -110,11 +116,24 @@ def plan_retention(
         decisions += _plan_class(of_kind, classes.get(kind), now, doubts)
     decisions = [_unless_locked(_unless_pinned(each, now), policy.locked_for, now) for each in decisions]
     decisions = [_unless_unknown(each) for each in decisions]
-    shrunk = next((backup for backup in ordered if backup.shrunk and backup.taken <= now), None)
-    if shrunk is not None:
-        decisions = [_unless_before(shrunk, each) for each in decisions]
+    if marked := marked_backups(ordered, now):
+        decisions = [_unless_held(marked, decision) for decision in decisions]
     decisions.sort(key=lambda decision: age_order(decision.backup), reverse=True)
     return Plan(decisions=tuple(decisions), made=now, time_zone=policy.time_zone)
+
+
+def sparing(plan: Plan, key: str) -> Plan:
+    """The plan without the deletion of the backup that a run has just made.
+
+    Within one second, backups are ordered by the store's times, and those may be wrong.
+    """
+    decisions = (
+        _keep(decision.backup, f"made by this run, else: {decision.why}")
+        if decision.backup.key == key and not decision.keep
+        else decision
+        for decision in plan.decisions
+    )
+    return replace(plan, decisions=tuple(decisions))
 
 
 def depends_on_time(plan: Plan, policy: RetentionPolicy) -> bool:
@@ -149,12 +168,12 @@ def _unless_unknown(decision: RetentionDecision) -> RetentionDecision:
     return _keep(decision.backup, f"this version does not know {name}, else: {decision.why}")
 
 
-def _unless_before(shrunk: StoredBackup, decision: RetentionDecision) -> RetentionDecision:
-    """Keep a shrunk backup, which carries the mark, and the older ones, which may hold the missing data."""
-    if decision.keep or age_order(decision.backup) > age_order(shrunk):
+def _unless_held(marked: Sequence[StoredBackup], decision: RetentionDecision) -> RetentionDecision:
+    """Keep a marked backup, and those that may hold what it lacks."""
+    holder = None if decision.keep else next((m for m in marked if is_held_by(m, decision.backup)), None)
+    if holder is None:
         return decision
-    name = shrunk.key.rpartition("/")[2]
-    return _keep(decision.backup, f"{name} has shrunk (bao-backup accept), then: {decision.why}")
+    return _keep(decision.backup, f"{describe_mark(holder)} (bao-backup accept), then: {decision.why}")
 
 
 def _unless_locked(
@@ -180,12 +199,14 @@ def _plan_class(
         return [_keep(backup, f"the policy does not name the {backup.kind} class") for backup in backups]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
-    good = [b for b in backups if b.good and b.taken <= now and b.key not in doubts]
-    counted = {backup.key for backup in good}
+    sound = [b for b in backups if b.good and b.taken <= now and b.key not in doubts]
+    good = [backup for backup in sound if not backup.relayed]
+    counted = {backup.key for backup in sound}
     rule_reasons = _reasons_of_rules(good, policy)
     decisions = [
         _decide_good(backup, rank, rule_reasons[backup.key], policy, now) for rank, backup in enumerate(good)
     ]
+    decisions += [_decide_relayed(backup, good, policy, now) for backup in sound if backup.relayed]
     others = [
         _decide_other(backup, doubts.get(backup.key), policy, now, len(good))
         for backup in backups
@@ -237,6 +258,17 @@ def _decide_good(
         return RetentionDecision(backup=backup, keep=True, why=why, counted=True, justifies=justifies)
     why = ", ".join(beyond) or "no rule keeps it"
     return RetentionDecision(backup=backup, keep=False, why=why, counted=True)
+
+
+def _decide_relayed(
+    backup: StoredBackup, good: Sequence[StoredBackup], policy: ClassPolicy, now: datetime
+) -> RetentionDecision:
+    """Decide as if this backup were the only one beside the good ones, which are newest first."""
+    newer = [other for other in good if age_order(other) > age_order(backup)]
+    # Older ones cannot take its place in any rule.
+    reasons = _reasons_of_rules([*newer, backup], policy)[backup.key]
+    decision = _decide_good(backup, len(newer), reasons, policy, now)
+    return replace(decision, why=f"{decision.why} (from a fallback target, unsigned)", justifies=False)
 
 
 def _limits(

@@ -12,6 +12,7 @@ from bao_backup.core.health.deadlines import Deadline
 from bao_backup.core.health.finding import Code, Finding, found
 from bao_backup.core.health.remedies import backup_named_in
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
+from bao_backup.core.reconcile.backup.holds import CLUSTER_FORKED, INVENTORY_DROPPED
 from bao_backup.core.reconcile.backup.preflight import obstacle_of
 from bao_backup.core.reconcile.backup.run_status import FIRST_RETRY
 from bao_backup.core.schedule.cron import Schedule
@@ -71,14 +72,11 @@ def expiry_findings(
 def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: datetime) -> Iterator[Finding]:
     """What runs and checks reported. `backup` is None if the document is not valid."""
     yield from _failing(status, begun)
-    dropped = status.condition("InventoryDropped")
-    if dropped is not None and dropped.status == "True":
-        yield found(
-            Code.INVENTORY_DROPPED,
-            dropped.last_transition_time,
-            dropped.message,
-            causes=(backup_named_in(dropped.message),),
-        )
+    for condition in status.conditions:
+        code, _, target = condition.type.partition("-")
+        if code in {INVENTORY_DROPPED, CLUSTER_FORKED} and condition.status == "True":
+            since, causes = condition.last_transition_time, (backup_named_in(condition.message),)
+            yield found(Code(code), since, condition.message, subject=target, causes=causes)
     if (stopped := status.condition("EncryptionStopped")) is not None and stopped.status == "True":
         yield found(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
     for condition in status.conditions:

@@ -26,7 +26,12 @@ class Absence(Enum):
 
 _OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
 #: Each good backup reports on these anew.
-_OF_RESULTS = _OF_RETENTION | {Code.INVENTORY_DROPPED, Code.KEYS_NOT_PROVEN, Code.PRIMARY_TARGET_FAILING}
+_OF_RESULTS = _OF_RETENTION | {
+    Code.CLUSTER_FORKED,
+    Code.INVENTORY_DROPPED,
+    Code.KEYS_NOT_PROVEN,
+    Code.PRIMARY_TARGET_FAILING,
+}
 _OF_UPKEEP = {f"{kind.event}{end}": kind for kind in UPKEEP for end in ("Failed", "Overdue")}
 _SUBJECTS: dict[str, Subject] = {
     Code.BACKUP_OVERDUE: Subject.BACKUP,

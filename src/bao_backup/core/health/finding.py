@@ -9,6 +9,7 @@ from enum import StrEnum
 from itertools import islice
 from typing import NamedTuple
 
+from bao_backup.core.catalog.continuity import FORK_ADVICE
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.errors.storage import ObjectNotFoundError
@@ -46,6 +47,7 @@ class Code(StrEnum):
     PRIMARY_TARGET_FAILING = "PrimaryTargetFailing"
     CREDENTIAL_EXPIRING = "CredentialExpiring"
     BACKUPS_MISSING = "BackupsMissing"
+    CLUSTER_FORKED = "ClusterForked"
     INVENTORY_DROPPED = "InventoryDropped"
     ENCRYPTION_STOPPED = "EncryptionStopped"
     SUSPENDED = "Suspended"
@@ -99,6 +101,7 @@ CODES = {
     ),
     Code.CREDENTIAL_EXPIRING: CodeFacts(_EITHER, "replace the credential, then run bao-backup trigger"),
     Code.BACKUPS_MISSING: CodeFacts(_WARNING, "check the bucket's lifecycle rules, and who may delete"),
+    Code.CLUSTER_FORKED: CodeFacts(_WARNING, FORK_ADVICE),
     Code.INVENTORY_DROPPED: CodeFacts(_WARNING, "see the loss with bao-backup diff; restore, or accept it"),
     Code.ENCRYPTION_STOPPED: CodeFacts(
         _WARNING, "set encryption again; if you meant it, this ends in 30 days"

@@ -9,6 +9,8 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.copies import offered_by_fallback
+from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import (
     CLOCK_TOLERANCE,
@@ -62,8 +64,6 @@ def target_findings(
     if newest is not None and newest.archived:
         why = f"the newest backup {newest.key} is in an archive tier: a restore has to wait for hours"
         findings.append(found(Code.BACKUP_ARCHIVED, newest.taken, why))
-    if shrunk := next((each for each in backups if each.shrunk), None):
-        findings.append(found(Code.INVENTORY_DROPPED, shrunk.taken, f"{shrunk.key} has shrunk"))
     if plain := encryption_stopped(backups):
         findings.append(found(Code.ENCRYPTION_STOPPED, plain.taken, ENCRYPTION_STOPPED))
     return worst_first(findings)
@@ -77,6 +77,10 @@ class SeenTarget(NamedTuple):
     refused: Sequence[str]
     #: A line for each older backup whose receipt names another size.
     wrong_sizes: Sequence[str] = ()
+    #: Both sides of the newest fork that waits for `accept`.
+    fork: str = ""
+    #: Whether only signed backups count.
+    signed: bool = False
 
 
 def findings_across(
@@ -110,10 +114,12 @@ def findings_across(
     findings = [each for each in own[best] if each.code is Code.BACKUP_OVERDUE]
     for name, held in answered.items():
         others = [each for each in own[name] if each.code is not Code.BACKUP_OVERDUE]
-        # Copies may be archived, and a mark that a backup has shrunk travels with it.
+        # Copies may be archived.
         others = [each for each in others if name in {PRIMARY, best} or each.code in _OF_COPIES]
         rules = copy_rules(spec, name, now) if spec and spec.secondaries else None
-        originals = _originals(name, {source: answered[source] for source in trusted if source in answered})
+        originals = _originals(
+            name, held, {source: answered[source] for source in trusted if source in answered}
+        )
         overdue = overdue_copies(originals, held.backups, rules, max_age, now) if rules else []
         if not any(each.code is Code.SCRUB_FAILED for each in others):
             others += _damage(held, overdue, rules, now)
@@ -129,6 +135,7 @@ def findings_across(
         ):
             why = f"the target {name} has no good backup of the last {duration_in_words(max_age)}"
             findings.append(found(Code.COPY_OVERDUE, now, why, subject=name))
+    findings += _holds(answered)
     findings += _failing_targets(seen, best, newest, now)
     return newest, worst_first(findings)
 
@@ -143,9 +150,35 @@ def _max_age_of(spec: BackupSpec | None, newest: StoredBackup | None, now: datet
     return objective.deadline.max_age + jitter
 
 
-def _originals(name: str, trusted: Mapping[str, SeenTarget]) -> list[StoredBackup]:
+def _originals(name: str, held: SeenTarget, trusted: Mapping[str, SeenTarget]) -> list[StoredBackup]:
     """The backups that are copied to this target, newest first."""
-    return list(trusted[PRIMARY].backups) if name != PRIMARY and PRIMARY in trusted else []
+    originals: dict[str, StoredBackup] = {}
+    for source, there in trusted.items():
+        if source == name:
+            continue
+        offered = (
+            there.backups
+            if source == PRIMARY
+            else offered_by_fallback(there.backups, held.backups, signed=held.signed)
+        )
+        for backup in offered:
+            if backup.good or plain_key(backup.key) not in originals:
+                originals[plain_key(backup.key)] = backup
+    return sorted(originals.values(), key=age_order, reverse=True)
+
+
+def _holds(answered: Mapping[str, SeenTarget]) -> Iterator[Finding]:
+    """Each target's newest loss and fork. A mark that several targets have is named once, for the first."""
+    named: set[tuple[Code, str]] = set()
+    for name, held in answered.items():
+        shrunk = [backup for backup in held.backups if backup.shrunk]
+        forked = [backup for backup in held.backups if backup.forked]
+        for code, marked in ((Code.INVENTORY_DROPPED, shrunk), (Code.CLUSTER_FORKED, forked)):
+            if marked and (code, plain_key(marked[0].key)) not in named:
+                why = held.fork if code is Code.CLUSTER_FORKED else f"{marked[0].key} has shrunk"
+                where, subject = ("", "") if name == PRIMARY else (f"in the target {name}, ", name)
+                yield found(code, marked[0].taken, where + why, subject=subject)
+            named.update((code, plain_key(backup.key)) for backup in marked)
 
 
 def _damage(

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.health.finding import Code, Finding, failure, found
+from bao_backup.core.health.remedies import backup_named_in
 from bao_backup.core.health.warnings import run_warning
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.outcome import Result
@@ -31,8 +32,12 @@ def run_findings(command: str, result: Result) -> Iterator[Finding]:
         yield failure(FAILURES[command], at, command, result.reason, result.message, urgent=True)
     if warnings := warnings_to_tell(result):
         yield run_warning(command, at, warnings)
-    if command != "backup":
-        return
+    if command == "backup":
+        yield from _backup_findings(result)
+
+
+def _backup_findings(result: Result) -> Iterator[Finding]:
+    at = result.finished
     for each in result.failed_targets:
         if not result.target:
             work = f"copy to the target {each.name}"
@@ -42,6 +47,8 @@ def run_findings(command: str, result: Result) -> Iterator[Finding]:
             yield found(Code.PRIMARY_TARGET_FAILING, at, message, reason=each.reason)
     if result.retention is not None and result.retention.failed:
         yield found(Code.RETENTION_FAILED, at, result.retention.failed[0])
+    if result.forked:
+        yield found(Code.CLUSTER_FORKED, at, result.forked, causes=(backup_named_in(result.forked),))
     if result.shrunk:
         yield found(Code.INVENTORY_DROPPED, at, f"{result.shrunk} has shrunk since the backup before it")
     if result.encryption_stopped:

@@ -19,6 +19,7 @@ _SENTENCES: dict[str, str] = {
     Code.BACKUP_FAILING: "The backup of {} fails",
     Code.CREDENTIAL_EXPIRING: "A credential for the backups of {} expires",
     Code.BACKUPS_MISSING: "Something else deleted the earlier backups of {}",
+    Code.CLUSTER_FORKED: "The newer backups of {} do not continue the older ones",
     Code.INVENTORY_DROPPED: "A backup of {} holds far less than the one before it",
     Code.SUSPENDED: "The backups of {} are switched off",
     Code.KEYS_NOT_PROVEN: "The known keys may not open the newest backup of {}",

@@ -157,7 +157,7 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         # Who deletes must see locks, also those that the bucket sets without the document's word.
         read = {Operation.READ, Operation.READ_LOCK} if locked or self.drops else {Operation.READ}
         if self.purpose is Purpose.VERIFY:
-            # No pin and no mark of a shrunk backup is among these names, nor the end of one.
+            # No pin and no mark of a loss or a fork is among these names, nor the end of one.
             results = _statements("verified", "damaged", "opened", "drilled")
             return Operations({Operation.READ}, write, (*_RECEIPTS, *results), _statements("damaged"))
         if self.purpose is Purpose.PRUNE:
@@ -168,7 +168,7 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
         drops = {Operation.DELETE} if self.drops else set()
         # A copy repeats `accept` and `unpin`.
-        marks = _statements("pinned", "shrunk") if self.purpose is Purpose.COPY else ()
+        marks = _statements("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
         return Operations({Operation.UPLOAD, *read, *replaces, *drops, *write}, marks=marks)
 
     @property

@@ -52,6 +52,7 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
         trigger=run.trigger,
         number=run.number,
         earlier=run.earlier,
+        fallback=run.target,
         credentials=credentials_in_pod(settings.target),
     )
 
@@ -71,14 +72,14 @@ def drill_settings(document: OpenBaoCluster, settings: RunSettings) -> RunSettin
     return with_drills(settings, document, IN_POD, binary=SERVER_PROGRAM)
 
 
-def copy_settings(document: OpenBaoCluster, settings: RunSettings) -> RunSettings:
-    """The settings of a run that copies backups, with the second target."""
+def copy_settings(document: OpenBaoCluster, settings: RunSettings, source: str = "") -> RunSettings:
+    """The settings of a run that copies backups, with the second target. `source` is as in `StartTask`."""
     settings = with_copies(settings, document, IN_POD)
     if settings.copies is None:
         problem = Problem("spec.backup.copy", "expected it, to know where copies go")
         raise DocumentError(f"make a Job from the document {settings.namespace}/{settings.name}", [problem])
     credentials = credentials_in_pod(settings.copies.target, IN_POD.copies)
-    return replace(settings, copies=replace(settings.copies, credentials=credentials))
+    return replace(settings, copies=replace(settings.copies, credentials=credentials), fallback=source)
 
 
 def job_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:

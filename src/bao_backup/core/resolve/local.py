@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
@@ -19,9 +21,11 @@ from bao_backup.core.resolve.run import (
     with_drills,
     with_reading_goal,
 )
+from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for
 from bao_backup.core.schedule.cron import Schedule
+from bao_backup.core.storage.settings import CredentialFiles
 
 
 def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSettings:
@@ -59,6 +63,8 @@ class SlotRuns(NamedTuple):
     #: The primary target, then the fallback targets.
     backups: Mapping[str, RunSettings]
     copies: Mapping[str, CopyRun]
+    #: Where the fallback targets keep their backups: they are sources of copies, too.
+    fallbacks: Mapping[str, BackupLocation]
 
     @property
     def deadline_seconds(self) -> float:
@@ -77,7 +83,8 @@ def runs_of_slot(
     first, backup = settings(None, ""), document.spec.backup
     assert backup is not None  # noqa: S101 - it has settings
     return SlotRuns(
-        {PRIMARY: first} | {name: settings(None, name) for name in backup.fallback_names},
+        {PRIMARY: first}
+        | {name: replace(settings(None, name), fallback=name) for name in backup.fallback_names},
         {
             each.name: CopyRun(
                 settings(Task.COPY, each.name),
@@ -86,7 +93,20 @@ def runs_of_slot(
             )
             for each in backup.secondaries
         },
+        fallback_locations(backup, first.prefix, secrets),
     )
+
+
+def fallback_locations(backup: BackupSpec, prefix: str, secrets: str) -> dict[str, BackupLocation]:
+    """The cluster's folder `prefix` in each fallback target, by the target's name."""
+    locations = {}
+    for name in backup.fallback_names:
+        target = backup.at(name).target
+        folder = f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
+        locations[name] = BackupLocation(
+            target=target, credentials=CredentialFiles(folder=folder), prefix=prefix
+        )
+    return locations
 
 
 def settings_of_copy(settings: RunSettings, backup: BackupSpec, name: str, secrets: str) -> RunSettings:

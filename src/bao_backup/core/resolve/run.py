@@ -170,6 +170,7 @@ def with_copies_to(settings: RunSettings, backup: BackupSpec, name: str, secret_
         policy=there.policy,
         prunes=there.run_policy is not None and name != PRIMARY,
         fallback=name in (PRIMARY, *backup.fallback_names),
+        primary_policy=backup.policy if backup.prune and name in backup.fallback_names else None,
     )
     return replace(
         settings,

@@ -8,19 +8,25 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.wire_format import decode_settings, encode_settings
 
 VARIABLE = "BACKUP_CONFIG"
+#: An older executor refuses unknown settings. It must still take the backup when the primary target fails.
+_FALLBACK = "BACKUP_FALLBACK"
 
 
 def to_environment(settings: RunSettings) -> dict[str, str]:
     """The environment variables that pass these settings to an executor."""
+    apart = {_FALLBACK: settings.fallback} if settings.fallback and settings.key else {}
     return {
+        **apart,
         "CLUSTER_NAMESPACE": settings.namespace,
         "CLUSTER_NAME": settings.name,
         "BACKUP_KEY": settings.key,
-        VARIABLE: encode_settings(settings),
+        VARIABLE: encode_settings(replace(settings, fallback="") if apart else settings),
     }
 
 
@@ -32,7 +38,8 @@ def from_environment(environment: Mapping[str, str]) -> RunSettings:
     """
     text = environment.get(VARIABLE, "").strip()
     if text:
-        return decode_settings(VARIABLE, text, RunSettings)
+        settings = decode_settings(VARIABLE, text, RunSettings)
+        return replace(settings, fallback=settings.fallback or environment.get(_FALLBACK, ""))
     # Most runs do not need this module, so load it only here.
     from bao_backup.core.run.operator_job import settings_of_operator  # noqa: PLC0415
 

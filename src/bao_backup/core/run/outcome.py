@@ -77,6 +77,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     keys: KeysProof | None = None
     #: The newest backup that holds far less than the one before it, until somebody accepts that.
     shrunk: str = ""
+    #: Both sides of the newest fork, for people, until somebody accepts it.
+    forked: str = ""
     #: Whether the backup is plain, and recent ones in its target are encrypted.
     encryption_stopped: bool = False
     warnings: tuple[str, ...] = ()

@@ -193,6 +193,7 @@ def _shortened(result: Result, room: _Room) -> Result:
         safety_key=_whole_key(result.safety_key),
         location=result.location if _size(result.location) <= room.line else "",
         shrunk=_cut(result.shrunk, room.line),
+        forked=_cut(result.forked, room.line),
         sha256=_cut(result.sha256, _LONGEST_NAME),
         server_version=_cut(result.server_version, _LONGEST_NAME),
         cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _LONGEST_NAME else "",

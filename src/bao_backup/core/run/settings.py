@@ -40,6 +40,8 @@ class SecondaryRules(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     prunes: bool = False
     #: Whether it may have backups that the primary target never had.
     fallback: bool = False
+    #: For a fallback: the primary target's policy, if other runs apply it and so `retention` is empty.
+    primary_policy: RetentionPolicy | None = None
 
 
 class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -81,6 +83,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     secondary: SecondaryRules | None = None
     #: Whether another target takes the backup if this one fails. Then a silent store is given up soon.
     has_fallback: bool = False
+    #: The name of `target` if it is a fallback: for a backup into it, and for copies of such backups.
+    fallback: str = ""
     #: A backup is marked if a mount lost more than this share of its entries. 100: never.
     inventory_drop_percent: int = DEFAULT_DROP_PERCENT
     deadline_seconds: float = DEFAULT_DEADLINE

@@ -53,22 +53,25 @@ def command_of(task: Task, backup: BackupSpec) -> TaskCommand:
             return TaskCommand(("copy", "--timeout", f"{seconds}s", *newest), seconds + MARGIN)
 
 
-def document_for(task: Task | None, document: OpenBaoCluster, target: str = "") -> OpenBaoCluster:
+def document_for(
+    task: Task | None, document: OpenBaoCluster, target: str = "", source: str = ""
+) -> OpenBaoCluster:
     """The document as one run needs it. A run gets the Secrets of what is left in it.
 
     Args:
         task: None for a backup.
         document: the whole document.
         target: the secondary target that the run works on, copies to, or falls back to. Empty: none.
+        source: the fallback target that a copy reads from. Empty: the primary target.
     """
     backup = document.spec.backup
     if backup is None:
         return document
     if task is Task.COPY and target:
         chosen = tuple(each for each in backup.secondaries if each.name == target)
-        backup = replace(backup.at(PRIMARY), secondary_targets=chosen)
+        backup = replace(backup.at(source or PRIMARY), secondary_targets=chosen)
     elif task is Task.COPY:
-        backup = replace(backup, secondary_targets=())
+        backup = replace(backup.at(source or PRIMARY), copy=backup.copy)
     elif target:
         alone = backup.at(target)
         later = backup.secondary_targets[backup.target_names.index(target) :] if task is None else ()

@@ -12,6 +12,8 @@ def warnings_to_tell(result: Result) -> tuple[str, ...]:
     told += result.retention.failed if result.retention else ()
     told += (result.key,) if result.key and not result.succeeded else ()
     told += (ENCRYPTION_STOPPED,) if result.encryption_stopped else ()
+    # A long result is cut short. The backup's name is enough to recognise the fork.
+    told += (result.forked.partition(":")[0],) if result.forked else ()
     return tuple(
         warning
         for warning in result.warnings

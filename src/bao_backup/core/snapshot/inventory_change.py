@@ -151,6 +151,11 @@ def lost_since(peaks: Iterable[Peak], after: Inventory, percent: int) -> tuple[A
     return _losses(_with_kinds(_changes(most.values(), held), after), after, percent)
 
 
+def is_loss(change: AreaChange, percent: int) -> bool:
+    """Whether the area lost more than `percent` of its entries, and more than a few."""
+    return change.lost >= FEWEST_LOST and change.lost * 100 > change.entries_before * percent
+
+
 def outermost(changes: Iterable[AreaChange]) -> tuple[AreaChange, ...]:
     """Each loss once, sorted by name: without those of the parts of what lost entries as a whole."""
     by_name: dict[str, AreaChange] = {}
@@ -184,10 +189,7 @@ def _losses(changes: Iterable[AreaChange], after: Inventory, percent: int) -> tu
     return outermost(
         change
         for change in changes
-        if change.name.startswith(LASTING)
-        and change.name < last
-        and change.lost >= FEWEST_LOST
-        and change.lost * 100 > change.entries_before * percent
+        if change.name.startswith(LASTING) and change.name < last and is_loss(change, percent)
     )
 
 

@@ -1,47 +1,51 @@
-"""The task `copy`: copies backups into a second target."""
+"""The task `copy`: brings one target up to date with the primary and the fallback targets."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
-from itertools import chain
+from typing import NamedTuple
 
-from msgspec.structs import replace
+import msgspec
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order, catalogue
+from bao_backup.core.catalog.copies import as_copies, missing_copies, offered_by_fallback, wanted_copies
+from bao_backup.core.catalog.holds import describe_mark
+from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import plain_key
-from bao_backup.core.catalog.retention import plan_retention
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, encryption_stopped, newest_good
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target_url import parse_target_url
-from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.core.run.settings import RunSettings, SecondaryRules
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks import prune
-from bao_backup.executor.tasks.verdicts import collect_verdicts, result_of_verdicts
-from bao_backup.flows.backup.first_run import missing
-from bao_backup.flows.catalog.copy import (
-    CopyFlow,
-    is_same_place,
-    missing_copies,
-    missing_statements,
+from bao_backup.executor.tasks.copy_route import (
+    Role,
+    Route,
+    RouteOutcome,
+    copy_along,
+    describe_left_out,
+    list_backups,
 )
-from bao_backup.flows.catalog.copy_recipients import recipient_warnings
-from bao_backup.flows.catalog.holds.losses import pass_on_marks, with_shrunk
-from bao_backup.flows.catalog.holds.release import pass_on_releases
+from bao_backup.executor.tasks.verdicts import result_of_verdicts
+from bao_backup.flows.backup.first_run import missing
+from bao_backup.flows.catalog.copy import is_same_place
+from bao_backup.flows.catalog.holds.read import describe_fork
 from bao_backup.flows.catalog.sharing import describe_sharing
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.catalog.verify import VerifiedBackup
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.impatient import open_impatiently
-from bao_backup.flows.transfer.pipeline import limited
 from bao_backup.wiring import store_of_location
 
 
@@ -54,16 +58,51 @@ class CopyOrder:
     selection: Selection
     #: None: the second target has no rules that are known here.
     rules: SecondaryRules | None = None
+    #: What the target of `selected` is.
+    role: Role = Role.PRIMARY
+    #: By name, further fallback targets whose own backups are copied, too.
+    fallbacks: Mapping[str, BackupLocation] = field(default_factory=dict)
+    #: It may hold their credentials. None: that of the process.
+    environment: Mapping[str, str] | None = None
+
+    @property
+    def percent(self) -> int:
+        """The share of its entries that a mount may lose without a mark."""
+        settings = self.selected.settings
+        return settings.inventory_drop_percent if settings else DEFAULT_DROP_PERCENT
+
+    @property
+    def into_primary(self) -> bool:
+        """Whether the first target is the destination, too. Then only the fallbacks are sources."""
+        return self.role is Role.PRIMARY and self.rules is not None and self.rules.name == PRIMARY
+
+
+class Source(NamedTuple):
+    """A target that answered, with its backups, newest first."""
+
+    selected: SelectedBackups
+    role: Role
+    backups: Sequence[StoredBackup]
 
 
 @dataclass(frozen=True)
 class CopyPlan:
-    """The backups of the first target, the selected ones among them, and those of the second."""
+    """The sources, and the backups of the second target."""
 
-    backups: Sequence[StoredBackup]
-    wanted: Sequence[StoredBackup]
+    sources: Sequence[Source]
     copies: Sequence[StoredBackup]
+    #: If the second target is a fallback: the route of its own backups into the primary target.
+    handover: Route | None
+    #: Why the first target is no source, although fallbacks are.
+    error: BaoBackupError | None
     warnings: tuple[str, ...]
+
+
+class Holds(NamedTuple):
+    """The marks in a target, as in a run's result."""
+
+    shrunk: str = ""
+    forked: str = ""
 
 
 @dataclass(frozen=True)
@@ -81,6 +120,9 @@ class Copied:
     archived: int = 0
     #: How many good backups have no copy because they are older than the selection.
     too_old: int = 0
+    #: The locations that it was compared with.
+    sources: tuple[str, ...] = ()
+    holds: Holds = field(default_factory=Holds)
 
 
 def open_second(settings: RunSettings | None, environment: Mapping[str, str] | None = None) -> OpenTarget:
@@ -89,9 +131,14 @@ def open_second(settings: RunSettings | None, environment: Mapping[str, str] | N
     if settings is None or location is None:
         hint = "give --into URL, or set spec.backup.secondaryTargets in the document"
         raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
-    opening = partial(store_of_location, location, environment)
-    # Other targets wait for their turn.
-    store = open_impatiently(opening, location.target) if settings.secondary else opening()
+    if settings.secondary:
+        return open_one_of_several(location, environment)
+    return OpenTarget(store_of_location(location, environment), location.target, location.credentials)
+
+
+def open_one_of_several(location: BackupLocation, environment: Mapping[str, str] | None) -> OpenTarget:
+    """Open a target that is given up soon if it is silent: other targets wait for their turn."""
+    store = open_impatiently(partial(store_of_location, location, environment), location.target)
     return OpenTarget(store, location.target, location.credentials)
 
 
@@ -105,100 +152,182 @@ def check_same_keys(selected: SelectedBackups, url: str) -> None:
 
 
 def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
-    """List both targets. Raises ConfigurationError if they are the same."""
+    """List all targets. Raises ConfigurationError if the first and the second one are the same."""
     selected, second = order.selected, order.second
-    if not second.target.provider.facts.remote and second.store.location == selected.store.location:
+    same_folder = not second.target.provider.facts.remote and second.store.location == selected.store.location
+    if (same_folder or order.into_primary) and not (order.into_primary and order.fallbacks):
         raise _same_place(second)
-    copies = catalogue(second.store.list(selected.prefix), selected.prefix)
-    backups = selected.backups()
-    if is_same_place(selected.store, second.store, backups, copies):
-        raise _same_place(second)
-    warnings: tuple[str, ...] = ()
-    if not (order.rules and order.rules.fallback):  # a fallback has backups of its own
-        if not backups and (newest := newest_good(copies)):
-            raise missing(selected.store, selected.prefix, newest[0].key)
-        warnings = tuple(_describe_newer_copy(selected, second, backups, copies))
-    arriving = [each for each in missing_copies(backups, copies) if not second.target.recipients]
-    if arriving and encryption_stopped(sorted((*arriving, *copies), key=age_order, reverse=True)):
-        warnings += (f"in {second.location}, {ENCRYPTION_STOPPED}",)
-    wanted = order.selection.of(backups)
-    if order.rules and order.rules.policy:
-        wanted = _kept_there(wanted, copies, order.rules.policy, context.clock.now())
-    return CopyPlan(backups, with_shrunk(wanted, backups, copies), copies, warnings)
-
-
-def _kept_there(
-    wanted: Sequence[StoredBackup], copies: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime
-) -> tuple[StoredBackup, ...]:
-    """The backups without those that the second target's policy would delete at once."""
-    late = missing_copies(wanted, copies)
-    keys = {each.key for each in late}
-    replaced = set(map(plain_key, keys))
-    # A lock would only delay the deletion of a copy that nobody wants.
-    rules = replace(policy, locked_for=None)
-    planned = plan_retention(
-        [*late, *(each for each in copies if plain_key(each.key) not in replaced)], rules, now
+    copies = list_backups(second, selected.prefix)
+    fallbacks, silent = _list_fallbacks(order)
+    if order.into_primary:
+        return CopyPlan(fallbacks, copies, None, next(iter(silent.values()), None), ())
+    warnings = tuple(
+        f"the fallback target {name} did not answer, so backups that only it has were not copied: {error.why}"
+        for name, error in silent.items()
     )
-    dropped = keys & {each.backup.key for each in planned.dropped}
-    return tuple(each for each in wanted if each.key not in dropped)
+    try:
+        first = _list_first(order, copies)
+    except StorageError as error:
+        if not fallbacks:
+            raise
+        return CopyPlan(fallbacks, copies, None, error, warnings)
+    sources = (first, *fallbacks)
+    warnings += tuple(_describe_surprises(order, sources, copies))
+    return CopyPlan(sources, copies, _handover(order, first, copies, context.clock.now()), None, warnings)
 
 
 def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
-    """Copy what the second target lacks."""
-    selected, second, target = order.selected, order.second, order.second.target
-    wanted, copies = planned.wanted, planned.copies
-    # A pin reaches its copy however old the backup is.
-    late, statements = missing_copies(wanted, copies), missing_statements(planned.backups, copies)
-    there = {plain_key(copy.key) for copy in copies if copy.good}
-    left_out = sum(not backup.good and plain_key(backup.key) not in there for backup in wanted)
-    if left_out:
-        context.reporter.report(_describe_left_out(left_out))
-    rate = target.max_bytes_per_second or 0
-    limit = limited(rate, target.part_size, context.clock, context.cancellation.wait)
-    flow = CopyFlow(
-        selected.store, second.store, context, selected.trusted, limit, selected.recorder, target.recipients
-    )
-    if late:
-        flow.sweep(selected.prefix)
-    verdicts, interrupted = collect_verdicts(
-        chain(
-            flow.changed(wanted, copies),
-            flow.copy_all(late),
-            flow.copy_statements(statements, copies),
-            flow.copy_damage(planned.backups, copies),
-        )
-    )
-    held: tuple[str, ...] = ()
-    if interrupted is None:
-        held = tuple(pass_on_releases(selected.store, second.store, copies, selected.trusted, context))
-        held += tuple(pass_on_marks(selected.store, second.store, selected.prefix, planned.backups))
-    copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
-    held += tuple(recipient_warnings(second.store, target.recipients, wanted, copies, copied, context))
-    done = {each.key for each in verdicts}
-    left = sum(backup.key not in done for backup in late)
-    error = _explained(interrupted, second, left)
-    # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
-    newest = {backup.key for backup in newest_good(wanted) if plain_key(backup.key) not in there}
-    archived = {each.key for each in verdicts if each.reason == ObjectArchivedError.reason} - newest
-    if archived:
-        count = count_in_words(len(archived), "archived backup")
-        held += (f"left out: {count}, as {max(archived)}; bao-backup verify KEY prints how to thaw one",)
-    verdicts = [each for each in verdicts if each.key not in archived]
-    if error is None and order.rules and order.rules.prunes:
-        error = _prune(order, order.rules, context)
-    since = order.selection.since
-    too_old = sum(
-        since is not None and each.taken < since for each in missing_copies(planned.backups, copies)
-    )
+    """Copy what the second target lacks, and apply its retention."""
+    second, prefix, rules = order.second, order.selected.prefix, order.rules
+    outcomes: list[RouteOutcome] = []
+    if planned.handover is not None:
+        outcomes.append(copy_along(planned.handover, order.percent, context))
+    # Its retention must not delete what the primary target still waits for.
+    handed_over = not any(v.exit_code == StorageError.exit_code for done in outcomes for v in done.verdicts)
+    copies, since = planned.copies, order.selection.since
+    too_old: list[StoredBackup] = []
+    for source in planned.sources:
+        if any(done.error for done in outcomes):
+            break
+        policy = rules.policy if rules else None
+        route = _route(source, second, copies, order.selection, policy, context.clock.now())
+        outcomes.append(copy_along(route, order.percent, context))
+        too_old += (b for b in missing_copies(route.backups, copies) if since is not None and b.taken < since)
+        if not outcomes[-1].error and (route.missing or any(copy.marked for copy in copies)):
+            copies = list_backups(second, prefix)
+    error = next((done.error for done in outcomes if done.error), planned.error)
+    if error is None and handed_over and rules and rules.prunes:
+        error = _prune(order, rules, copies, context)
+    warnings = [*planned.warnings, *(warning for done in outcomes for warning in done.warnings)]
+    warnings += _describe_gap(second, too_old, planned.copies)
     return Copied(
-        second.location, verdicts, error, (*planned.warnings, *held), left_out, len(archived), too_old
+        second.location,
+        [verified for done in outcomes for verified in done.verdicts],
+        error,
+        (*dict.fromkeys(warnings), *_describe_own_holds(second, copies, planned.sources)),
+        sum(done.left_out for done in outcomes),
+        sum(done.archived for done in outcomes),
+        len({plain_key(backup.key) for backup in too_old}),
+        tuple(source.selected.target.location for source in planned.sources),
+        _holds_in(second, copies),
     )
 
 
-def _prune(order: CopyOrder, rules: SecondaryRules, context: RunContext) -> BaoBackupError | None:
+def not_due(order: CopyOrder, planned: CopyPlan) -> Copied:
+    """The outcome of a copy that waits for its schedule. The holds in its target are still news."""
+    warnings = tuple(_describe_own_holds(order.second, planned.copies, planned.sources))
+    return Copied(order.second.location, [], None, warnings, 0, holds=_holds_in(order.second, planned.copies))
+
+
+def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
+    """The marks among a target's backups."""
+    shrunk = next((backup.key for backup in backups if backup.shrunk), "")
+    return Holds(shrunk.rpartition("/")[2], describe_fork(target.store, backups))
+
+
+def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
+    """The result for a manager: why the copy ended early, the first backup that failed, or the amount."""
+    if done.error is not None:
+        result = failed(done.error, started=started, finished=finished, warnings=done.warnings)
+    else:
+        result = result_of_verdicts(
+            done.verdicts,
+            reason="BackupsCopied",
+            message=_describe_success(done),
+            started=started,
+            finished=finished,
+            warnings=done.warnings,
+        )
+    return msgspec.structs.replace(result, shrunk=done.holds.shrunk, forked=done.holds.forked)
+
+
+def _describe_success(done: Copied) -> str:
+    size = size_in_words(sum(verified.size for verified in done.verdicts))
+    gaps = []
+    if done.left_out:
+        gaps.append(describe_left_out(done.left_out))
+    if done.archived:
+        gaps.append(f"left out: {count_in_words(done.archived, 'archived backup')}")
+    if done.too_old:
+        gaps.append(f"left out: {count_in_words(done.too_old, 'backup')} older than maxAge or --since")
+    copied = f"{count_in_words(len(done.verdicts), 'backup')} copied ({size})"
+    if gaps:
+        return f"{copied} to {done.location}; {'; '.join(gaps)}"
+    return f"{copied}: {done.location} is up to date with {' and '.join(done.sources)}"
+
+
+def _list_first(order: CopyOrder, copies: Sequence[StoredBackup]) -> Source:
+    """The first target's backups. Raises StorageError, also if only the second target has any."""
+    selected = order.selected
+    backups = selected.backups()
+    if is_same_place(selected.store, order.second.store, backups, copies):
+        raise _same_place(order.second)
+    if not backups and _only_follows(order) and (newest := newest_good(copies)):
+        raise missing(selected.store, selected.prefix, newest[0].key)
+    return Source(selected, order.role, backups)
+
+
+def _list_fallbacks(order: CopyOrder) -> tuple[list[Source], dict[str, BaoBackupError]]:
+    """The fallback targets that answer, and why the others do not."""
+    answered, silent = [], dict[str, BaoBackupError]()
+    for name, location in order.fallbacks.items():
+        try:
+            selected = _at(order.selected, open_one_of_several(location, order.environment))
+            answered.append(Source(selected, Role.FALLBACK, selected.backups()))
+        except (StorageError, ConfigurationError) as error:
+            silent[name] = error
+    return answered, silent
+
+
+def _only_follows(order: CopyOrder) -> bool:
+    """Whether the second target has no backups of its own, and the first one should have had them all."""
+    return order.role is not Role.FALLBACK and not (order.rules and order.rules.fallback)
+
+
+def _handover(order: CopyOrder, first: Source, copies: Sequence[StoredBackup], now: datetime) -> Route | None:
+    """The route of a fallback's own backups into the primary target. None if that lacks none."""
+    rules = order.rules
+    if order.role is not Role.PRIMARY or rules is None or not rules.fallback:
+        return None
+    fallback = Source(_at(first.selected, order.second), Role.FALLBACK, copies)
+    policy = rules.primary_policy or first.selected.retention
+    route = _route(fallback, first.selected.target, first.backups, Selection(), policy, now)
+    return route if route.missing else None
+
+
+def _route(
+    source: Source,
+    destination: OpenTarget,
+    copies: Sequence[StoredBackup],
+    selection: Selection,
+    policy: RetentionPolicy | None,
+    now: datetime,
+) -> Route:
+    signed = bool(source.selected.trusted)
+    if source.role is Role.FALLBACK:
+        backups = offered_by_fallback(source.backups, copies, signed=signed)
+    else:
+        backups = as_copies(source.backups, signed=signed)
+    wanted = wanted_copies(backups, copies, selection, policy, now)
+    return Route(source.selected, source.role, destination, backups, wanted, copies)
+
+
+def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
+    """The same cluster in another target."""
+    return SelectedBackups(
+        target,
+        selected.namespace,
+        selected.name,
+        trusted=selected.trusted,
+        signing_file=selected.signing_file,
+    )
+
+
+def _prune(
+    order: CopyOrder, rules: SecondaryRules, copies: Sequence[StoredBackup], context: RunContext
+) -> BaoBackupError | None:
     """Apply the second target's retention, by what that target alone holds. Returns why that failed."""
-    first = order.selected
-    there = SelectedBackups(order.second, first.namespace, first.name, trusted=first.trusted)
+    there = replace(_at(order.selected, order.second), listed=tuple(copies))
     pruning = prune.PruneOrder(there, rules.policy)
     try:
         done = prune.execute(pruning, prune.plan(pruning, context), context)
@@ -209,30 +338,19 @@ def _prune(order: CopyOrder, rules: SecondaryRules, context: RunContext) -> BaoB
     return done.error
 
 
-def _describe_left_out(count: int) -> str:
-    return f"left out: {count_in_words(count, 'backup')} not good (bao-backup list)"
-
-
-def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
-    """The result for a manager: why the copy ended early, the first backup that failed, or the amount."""
-    if done.error is not None:
-        return failed(done.error, started=started, finished=finished, warnings=done.warnings)
-    size = size_in_words(sum(each.size for each in done.verdicts))
-    message = f"{count_in_words(len(done.verdicts), 'backup')} copied ({size}): {done.location} is up to date"
-    if done.left_out:
-        message += f" good ones; {_describe_left_out(done.left_out)}"
-    if done.archived:
-        message += f", except {done.archived} archived"
-    if done.too_old:
-        message += f"; left out: {count_in_words(done.too_old, 'backup')} older than maxAge or --since"
-    return result_of_verdicts(
-        done.verdicts,
-        reason="BackupsCopied",
-        message=message,
-        started=started,
-        finished=finished,
-        warnings=done.warnings,
-    )
+def _describe_surprises(
+    order: CopyOrder, sources: Sequence[Source], copies: Sequence[StoredBackup]
+) -> Iterator[str]:
+    first, *fallbacks = sources
+    if _only_follows(order):
+        of_fallbacks = {
+            plain_key(b.key) for source in fallbacks for b in source.backups if b.taken_by_fallback
+        }
+        of_first = [copy for copy in copies if not copy.relayed and plain_key(copy.key) not in of_fallbacks]
+        yield from _describe_newer_copy(first.selected, order.second, first.backups, of_first)
+    arriving = () if order.second.target.recipients else missing_copies(first.backups, copies)
+    if arriving and encryption_stopped(sorted((*arriving, *copies), key=age_order, reverse=True)):
+        yield f"in {order.second.location}, {ENCRYPTION_STOPPED}"
 
 
 def _describe_newer_copy(
@@ -253,14 +371,28 @@ def _describe_newer_copy(
             yield describe_sharing(second.store, (newest, own)) or gone
 
 
-def _explained(
-    interrupted: InterruptedRunError | None, second: OpenTarget, left: int
-) -> BaoBackupError | None:
-    """A run that has no more time fails because of what is missing, and not as one that a person ended."""
-    if not isinstance(interrupted, DeadlineError) or left <= 0:
-        return interrupted
-    why = f"{interrupted.why}, and it still lacks {count_in_words(left, 'backup')}"
-    return CopiesMissingError(f"copy to {second.location}", why)
+def _describe_gap(
+    second: OpenTarget, too_old: Sequence[StoredBackup], copies: Sequence[StoredBackup]
+) -> Iterator[str]:
+    """Warn of backups that became too old while no copy ran. Older ones were pruned, or never wanted."""
+    newest = next((copy.taken for copy in copies if copy.good), None)
+    if skipped := {
+        plain_key(backup.key) for backup in too_old if newest is not None and backup.taken > newest
+    }:
+        count = count_in_words(len(skipped), "backup")
+        yield f"{second.location} has a gap: maxAge or --since leaves out {count} made after its last copy"
+
+
+def _describe_own_holds(
+    second: OpenTarget, copies: Sequence[StoredBackup], sources: Sequence[Source]
+) -> Iterator[str]:
+    """Warn of the newest mark that only the second target has: no backup run reports that one."""
+    known = {plain_key(backup.key) for source in sources for backup in source.backups if backup.marked}
+    own = next((copy for copy in copies if copy.marked and plain_key(copy.key) not in known), None)
+    if own is not None:
+        what = describe_fork(second.store, [own]) or describe_mark(own)
+        command = f"bao-backup accept {own.key.rpartition('/')[2]}"
+        yield f"in {second.location}, {what}; retention there is on hold until you run {command}"
 
 
 def _same_place(second: OpenTarget) -> ConfigurationError:

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey, encode_attestation
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.evidence import DiscardedBackup
-from bao_backup.core.catalog.holds import RELEASES
-from bao_backup.core.catalog.listing import age_order, catalogue
+from bao_backup.core.catalog.holds import RELEASES, describe_mark, is_held_by, marked_backups
+from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import attestation_key, named_statements, receipt_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -42,11 +42,11 @@ def refuse_if_held(
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
         raise ConfigurationError(doing, "it is pinned", hint="run bao-backup unpin first")
-    for each in backups:
-        if each.shrunk and each.taken <= now and age_order(each) >= age_order(backup):
-            name = each.key.rpartition("/")[2]
+    for marked in marked_backups(backups, now):
+        if is_held_by(marked, backup):
+            name = marked.key.rpartition("/")[2]
             hint = f"it may hold the missing data; run bao-backup accept {name} first"
-            raise ConfigurationError(doing, f"it is held, because {name} has shrunk", hint=hint)
+            raise ConfigurationError(doing, f"it is held, because {describe_mark(marked)}", hint=hint)
     if backup.unknown:
         why = f"it is held by {backup.unknown[0]}, which this version does not know"
         raise ConfigurationError(doing, why, hint="use a newer bao-backup")

@@ -12,7 +12,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup import __version__
-from bao_backup.core.catalog.attestation import SigningKey
+from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import parse_key, receipt_key
@@ -32,7 +32,7 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.backup.first_run import try_receipt
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.attestations import record_reading
+from bao_backup.flows.catalog.attestations import record_fallback, record_reading
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.catalog.read import compare, read_back, read_receipt, read_whole
 from bao_backup.flows.catalog.signatures import sign_receipt
@@ -207,6 +207,8 @@ class BackupObject:
                 tool=f"bao-backup {__version__}",
             ).of_object(contents)
             receipt = self._compare_and_sign(receipt)
+            if self._settings.fallback:
+                record_fallback(self._store, AttestationKind.FALLBACK, receipt.key, receipt, finished)
             self._put_receipt_or_delete_backup(receipt, stored)
             head = self._store.head(receipt.key)
             if _same(stored, head):

@@ -18,8 +18,9 @@ from bao_backup.core.catalog.attestation import (
     encode_attestation,
     predicate_of,
 )
-from bao_backup.core.catalog.evidence import ReadBackup
+from bao_backup.core.catalog.evidence import FallbackBackup, ReadBackup
 from bao_backup.core.catalog.names import AttestationName, attestation_key, is_encrypted
+from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
@@ -87,6 +88,21 @@ def record_reading(
     read = ReadBackup(time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}")
     with suppress(ObjectExistsError):  # it was read twice within a second
         attest(store, AttestationKind.VERIFIED, stored.key, sha256, read, signing_key)
+
+
+def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Receipt, time: datetime) -> None:
+    """Write that a fallback target took the backup: `fallback` there, `relayed` elsewhere.
+
+    Raises StorageError.
+    """
+    with suppress(ObjectExistsError):  # it counts by its name
+        attest(
+            store,
+            kind,
+            key,
+            receipt.plain.sha256,
+            FallbackBackup(time=time, tool=f"bao-backup {__version__}"),
+        )
 
 
 def read_statement(

@@ -11,6 +11,7 @@ from bao_backup.core.catalog.attestation import (
     PublicKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.holds import MARKS
 from bao_backup.core.catalog.names import (
     beside,
     is_encrypted,
@@ -30,7 +31,7 @@ from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDif
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.catalog.attestations import record_reading
+from bao_backup.flows.catalog.attestations import record_fallback, record_reading
 from bao_backup.flows.catalog.damage import (
     WRONG_BYTES,
     clear_damage,
@@ -40,6 +41,8 @@ from bao_backup.flows.catalog.damage import (
     shares_damage,
     still_bad,
 )
+from bao_backup.flows.catalog.holds.accepted import breaks_of
+from bao_backup.flows.catalog.holds.arrivals import Arrivals
 from bao_backup.flows.catalog.holds.release import was_released
 from bao_backup.flows.catalog.read import DECODING, compare, read_back, read_receipt, read_small
 from bao_backup.flows.catalog.reading import read_chunks, read_ciphertext
@@ -56,23 +59,20 @@ from bao_backup.flows.transfer.pipeline import Limit, Proven
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Store
 
-#: Statements about the stored bytes. They do not hold for a copy.
-_OF_ONE_STORE = {AttestationKind.VERIFIED, AttestationKind.DAMAGED}
+#: Statements about the stored bytes, and about how they came there. They do not hold for a copy.
+_OF_ONE_STORE: set[str] = {
+    AttestationKind.VERIFIED,
+    AttestationKind.DAMAGED,
+    AttestationKind.FALLBACK,
+    AttestationKind.RELAYED,
+}
 #: Statements that each store has of its own, once the backup is there: somebody may accept it in one of them.
-_NOT_AGAIN = _OF_ONE_STORE | {AttestationKind.SHRUNK}
+_NOT_AGAIN = _OF_ONE_STORE | MARKS
 
 
 def _by_backup(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
     """The good copies, by their keys without the suffix for encryption."""
     return {plain_key(copy.key): copy for copy in copies if copy.proven}
-
-
-def missing_copies(
-    backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
-) -> tuple[StoredBackup, ...]:
-    """The good backups that have no good copy, the newest first."""
-    there = _by_backup(copies)
-    return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in there)
 
 
 def missing_statements(
@@ -121,6 +121,7 @@ class CopyFlow:
         limit: of the bandwidth to the other store.
         recorder: records damage of a backup in `source`.
         recipients: plain backups are encrypted to them. Encrypted ones are always copied byte for byte.
+        arrivals: marks a copy that does not continue the backups in the other store.
     """
 
     def __init__(
@@ -132,7 +133,9 @@ class CopyFlow:
         limit: Limit | None = None,
         recorder: Recorder | None = None,
         recipients: tuple[str, ...] = (),
+        arrivals: Arrivals | None = None,
     ) -> None:
+        self._arrivals = arrivals
         self._writer = SnapshotWriter(copies, recipients, context, limit)
         self._source = source
         self._copies = copies
@@ -167,11 +170,25 @@ class CopyFlow:
                 return (ours.size, theirs.size, ours.plain) == (backup.size, size, theirs.plain)
         return False
 
-    def copy_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
+    def copy_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Yield a verdict for each backup, as `verdicts_of`, but none for one that retention has deleted."""
-        for verified in verdicts_of(backups, self.copy):
+        for verified in verdicts_of(self._in_order(backups), self.copy):
             if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
                 yield verified
+
+    def _in_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
+        """The newest first, since time may run out. Across a loss or a fork, the oldest first.
+
+        Then the mark is on the first backup after the break, and every later one finds its predecessor.
+        """
+        if len(backups) < 2 or self._arrivals is None:
+            return backups
+        has_break = any(backup.marked for backup in backups)
+        with suppress(StorageError, VerificationError):  # its copy meets the error again, and reports it
+            has_break = has_break or bool(
+                self._arrivals.missing_marks(read_receipt(self._source, backups[0].key))
+            )
+        return backups[::-1] if has_break else backups
 
     def copy_statements(
         self, late: Mapping[str, Iterable[str]], copies: Iterable[StoredBackup] = ()
@@ -242,20 +259,35 @@ class CopyFlow:
             receipt = decode_receipt(body, key)
         if self._trusted:
             signer_of(self._source, receipt, self._trusted)
-        statements = (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown)
         if self._writer.recipients and not receipt.encryption:
-            self._encrypt(receipt, statements)
+            self._encrypt(backup, receipt)
         else:
+            self._record_relay(backup, key, receipt)
             there = self._head_of_copy(key)
             if there is None or not self._confirm(receipt, there):
                 self._send(receipt)
                 # The object that it replaced may be recorded as damaged.
                 if there is not None:
                     self._confirm_sent(receipt)
-            for name in statements:
-                self._copy_statement(name, key)
+            self._accompany(backup, receipt)
             self._write(receipt_key(key), body)
         return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
+
+    def _accompany(self, backup: StoredBackup, receipt: Receipt) -> None:
+        """Write all that must be beside a copy before its `receipt` makes it count."""
+        # Again: during the upload, a prune may have deleted it as an orphan.
+        self._record_relay(backup, receipt.key, receipt)
+        for name in (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown):
+            self._copy_statement(name, receipt.key)
+        if self._arrivals is not None:
+            self._arrivals.admit(backup, receipt, breaks_of(self._source, backup))
+
+    def _record_relay(self, backup: StoredBackup, key: str, receipt: Receipt) -> None:
+        """Say where an unsigned backup of a fallback came from. Only then may a later copy replace it."""
+        if backup.relayed:
+            record_fallback(
+                self._copies, AttestationKind.RELAYED, key, receipt, receipt.finished or backup.taken
+            )
 
     def _send(self, receipt: Receipt) -> tuple[Stored, Contents]:
         self._context.reporter.report(
@@ -268,7 +300,7 @@ class CopyFlow:
         if not self._confirm(receipt, self._copies.head(receipt.key), *ruled_out):
             raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from what was sent")
 
-    def _encrypt(self, original: Receipt, statements: Iterable[str]) -> None:
+    def _encrypt(self, backup: StoredBackup, original: Receipt) -> None:
         """No two encryptions are alike. So an object that is there is replaced, and its receipt with it."""
         key = self._writer.key_for(original.key)
         there, earlier = self._head_of_copy(key), self._head_of_copy(receipt_key(key))
@@ -278,10 +310,10 @@ class CopyFlow:
             copy = self._open(self._copies, key) if there else None
             if copy and (damaged := damage_inside(copy)) and damaged.reason != DecryptedDiffersError.reason:
                 raise still_bad(copy, damaged)
+        self._record_relay(backup, key, original)
         sent, contents = self._send(original)
         own = original.of_object(contents)
-        for name in statements:
-            self._copy_statement(name, key)
+        self._accompany(backup, own)
         head = self._copies.head(key)
         if head.etag != sent.etag and read_back(self._copies, head, self._context) != own.stored:
             raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")

@@ -67,7 +67,7 @@ class RunNotifications:
                 current,
                 names,
                 ending=lambda key, _since: _ending(key, cluster),
-                unsure=tuple(Code) if result.exit_code else (),
+                unsure=_unsure(result),
             )
             ledger.sync()
         for name in names:
@@ -111,6 +111,13 @@ class RunNotifications:
             else:
                 return True
         return False
+
+
+def _unsure(result: Result) -> tuple[Code, ...]:
+    """The findings of which this run shows nothing. A target that failed may still have a hold."""
+    if result.exit_code:
+        return tuple(Code)
+    return (Code.CLUSTER_FORKED, Code.INVENTORY_DROPPED) if result.failed_targets else ()
 
 
 def _ending(key: Key, cluster: str) -> State:

@@ -25,7 +25,7 @@ def finish(world, reason="", exit_code=5):
     world.settle()
 
 
-def end_task(world, reason=""):
+def end_task(world, reason="", **fields):
     """The one task ends. Returns its kind and its target."""
     (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
     result = Result(
@@ -35,6 +35,7 @@ def end_task(world, reason=""):
         exit_code=5 if reason else 0,
         started=world.now,
         finished=world.now,
+        **fields,
     )
     target = next(each.target for each in world.started_checks if each.name == name)
     world.checks[name] = Run(name=name, state=RunState.FINISHED, result=result)
@@ -67,12 +68,14 @@ def test_the_slot_goes_on_until_a_target_takes_it():
     status = world.status
     assert (status.consecutive_failures, status.last_successful_backup.target, world.lock) == (0, "far", None)
     assert findings(world) == {("PrimaryTargetFailing", "", "warning")}
-    assert world.started_checks == []
+    assert [end_task(world) for _ in range(2)] == [("copy", "vaulted"), ("copy", "near")]
+    assert [task.source for task in world.started_checks] == ["far", "far"]
     world.until(at("02:00"))
     assert world.started[-1].target == ""
     finish(world)
     assert findings(world) == set()
-    assert [end_task(world) for _ in range(3)] == [("copy", "vaulted"), ("copy", "near"), ("copy", "far")]
+    assert [end_task(world) for _ in range(3)] == [("copy", "far"), ("copy", "near"), ("copy", "vaulted")]
+    assert [task.source for task in world.started_checks[2:]] == ["", "", ""]
     assert world.told("BackupsLeftBehind") == world.told("BackupsMissing") == []
 
 
@@ -133,6 +136,44 @@ def test_a_request_waits_for_the_fallback():
     assert state is RequestState.OPEN
     finish(world)
     assert follow_request("now", run, world.status, "")[0] is RequestState.SUCCEEDED
+
+
+def test_a_fallback_with_a_schedule_hands_over_at_once():
+    """Its copy is due when the primary target is back, and after each further backup until it succeeds."""
+    world = at_the_first_slot(NEAR | {"schedule": "0 0 1 1 *"})
+    finish(world, "StorageUnreachable")
+    finish(world)
+    assert world.started_checks == []
+    for hour, reason in (("02:00", "StorageUnreachable"), ("03:00", "")):
+        world.until(at(hour))
+        finish(world)
+        assert end_task(world, reason) == ("copy", "near")
+    world.until(at("04:00"))
+    finish(world)
+    assert len(world.started_checks) == 2
+
+
+@pytest.mark.parametrize(("field", "code"), [("shrunk", "InventoryDropped"), ("forked", "ClusterForked")])
+def test_a_hold_that_only_a_secondary_target_has_is_a_finding(field, code):
+    """A copy that fails does not end it. One that finds no mark does, and so does the target's removal."""
+    world = at_the_first_slot(VAULTED)
+    held = (code, "vaulted", "warning")
+    for hour, reason, mark, expected in (
+        ("02:00", "", "a.snap", True),
+        ("03:00", "StorageUnreachable", "", True),
+        ("04:00", "", "", False),
+        ("05:00", "", "a.snap", True),
+    ):
+        finish(world)
+        end_task(world, reason, **{field: mark})
+        assert (held in findings(world)) is expected
+        if reason:
+            world.until(world.now + 15 * MINUTE)
+            end_task(world, **{field: "a.snap"})
+        world.until(at(hour))
+    world.edit(secondaryTargets=[])
+    world.settle()
+    assert held not in findings(world)
 
 
 def test_a_copy_catches_up_after_an_outage():

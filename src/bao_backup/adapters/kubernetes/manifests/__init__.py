@@ -53,11 +53,16 @@ def run_objects(document: OpenBaoCluster, run: StartRun, options: JobOptions) ->
 
 
 def task_objects(
-    document: OpenBaoCluster, name: str, options: JobOptions, earlier: str = "", target: str = ""
+    document: OpenBaoCluster,
+    name: str,
+    options: JobOptions,
+    earlier: str = "",
+    target: str = "",
+    source: str = "",
 ) -> RunObjects:
     """Make the objects of a task, such as a check: those of a backup, with another command.
 
-    `earlier` and `target` are as in `StartTask`.
+    `earlier`, `target` and `source` are as in `StartTask`.
     Raises DocumentError that names each field with which no run can work on Kubernetes.
     """
     _admit(document, cluster_violations(document, options.allowlist))
@@ -66,14 +71,14 @@ def task_objects(
     shared = _objects(
         work_of_task(document, name, check_settings(document, audience=options.audience)), options
     )
-    whole, document = document, document_for(task, document, target)
+    whole, document = document, document_for(task, document, target, source)
     settings = check_settings(document, audience=options.audience, earlier=earlier)
     if task is Task.DRILL:
         settings = drill_settings(document, settings)
     if task is Task.SCRUB:
         settings = with_reading_goal(settings, document)
     if task is Task.COPY:
-        settings = copy_settings(document, settings)
+        settings = copy_settings(document, settings, source)
     return shared._replace(
         job=job(without_other_disks(work_of_task(document, name, settings), whole), options)
     )

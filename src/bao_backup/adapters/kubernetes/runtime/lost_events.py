@@ -32,7 +32,9 @@ SKEW = timedelta(minutes=1)
 #: An event is recognised by so many characters of its subject.
 _COMPARED = 200
 #: Reasons of conditions that come with a warning of the same reason and message.
-_WARNINGS = frozenset({"InventoryDropped", "BackupsMissing", "RetentionFailed", "InvalidDocument"})
+_WARNINGS = frozenset(
+    {"ClusterForked", "InventoryDropped", "BackupsMissing", "RetentionFailed", "InvalidDocument"}
+)
 
 
 class _Fact(NamedTuple):

@@ -211,7 +211,7 @@ class KubernetesRuntime:
         if taken or document is None or run.name in self._refused.get(uid, {}):
             return
         try:
-            objects = task_objects(document, run.name, self._options, run.earlier, run.target)
+            objects = task_objects(document, run.name, self._options, run.earlier, run.target, run.source)
             await self.runs.begin(uid, cached.namespace, objects)
         except (DocumentError, KubernetesDeniedError, KubernetesRefusedError) as error:
             now = self._clock.now()

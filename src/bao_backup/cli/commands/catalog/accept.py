@@ -1,16 +1,24 @@
-"""`bao-backup accept`: lets retention continue after a backup that holds far less than the one before it."""
+"""`bao-backup accept`: lets retention continue after a backup that has shrunk or forked."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
 import click
 
+from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.catalogue import key_argument
-from bao_backup.cli.commands.catalog.pin import end_hold, reason_option
+from bao_backup.cli.commands.catalog.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.terminal.output import output_option, print_result
+from bao_backup.cli.selection.target import list_targets, select_backups
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.flows.catalog.holds.accept import accept_everywhere, names_of
+from bao_backup.ports import Store
+from bao_backup.terminal.output import output_option, print_message, print_result
 
 EPILOG = """\b
 Examples:
@@ -25,20 +33,42 @@ Examples:
 @reason_option
 @output_option
 def accept_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
-    """Accept that the backup KEY has shrunk.
+    """Accept that the backup KEY has shrunk or forked, so that retention continues.
 
-    Until then, retention drops no backup that is older. Look at what is missing first: bao-backup show and
-    diff. The next copy repeats this in the secondary target.
+    Look at it first: bao-backup show and diff. With --config, the hold ends in every target that answers.
+    The next copy from the primary target repeats this in the others.
     """
     selected = select_backups(source, key="" if source.target else key, stand_in=False)
-    backups = selected.backups()
     backup = selected.find(key)
-    marked = [each.key for each in backups if each.shrunk and each.key != backup.key]
-    others = [each.rpartition("/")[2] for each in marked]
-    if not backup.shrunk:
-        why = "it is not marked: it has not shrunk"
-        hint = f"marked: {', '.join(others)}" if others else "no backup is marked"
-        raise ConfigurationError(f"accept {backup.key}", why, hint=hint)
-    end_hold(selected, backup, AttestationKind.ACCEPTED, reason)
-    then = f"retention still waits for {', '.join(others)}" if others else "retention continues"
-    print_result(output, f"{backup.key}\naccepted: {then}", {"key": backup.key, "stillShrunk": marked})
+    done = accept_everywhere(
+        _every_target(source),
+        backup.key,
+        selected.settings.inventory_drop_percent if selected.settings else DEFAULT_DROP_PERCENT,
+        by=current_user(),
+        reason=one_line(reason),
+        now=datetime.now(UTC),
+        signing_key=selected.signing_key,
+    )
+    for warning in done.warnings:
+        print_message(f"warning: {warning}")
+    targets = list(dict.fromkeys(entry.target for entry in done.ended))
+    where = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
+    then = (
+        f"retention still waits for {', '.join(names_of(done.left))}" if done.left else "retention continues"
+    )
+    answer = {
+        "key": backup.key,
+        "targets": targets,
+        "stillShrunk": list(dict.fromkeys(entry.backup.key for entry in done.left if entry.backup.shrunk)),
+        "stillForked": list(dict.fromkeys(entry.backup.key for entry in done.left if entry.backup.forked)),
+    }
+    print_result(output, f"{backup.key}\naccepted{where}: {then}", answer)
+
+
+def _every_target(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
+    """The store and the backups of each selected target that answers."""
+    first = select_backups(source)
+    if first.spec is None or not first.spec.secondaries:
+        return {source.target_name or PRIMARY: (first.store, first.backups())}
+    targets = list_targets(source, first.spec, first.prefix, first.trusted)
+    return {target.name: (target.store, target.backups) for target in targets.answered}

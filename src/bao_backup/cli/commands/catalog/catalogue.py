@@ -52,7 +52,7 @@ key_argument = click.argument("key")
 
 
 def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
-    """The most important fact about a backup. "proven", "pinned", "archived" and "shrunk" ones count.
+    """The most important fact about a backup. "proven", "pinned", "archived" and marked ones count.
 
     With `signed_only`, one without any signature is "unsigned". Signatures are not checked.
     """
@@ -63,6 +63,7 @@ def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) ->
         "unproven": not backup.proven,
         "misdated": backup.misdated,
         "unsigned": signed_only and not any(map(_is_signature, backup.attestations)),
+        "forked": backup.forked,
         "shrunk": backup.shrunk,
         "archived": backup.archived,
         "pinned": pinned,

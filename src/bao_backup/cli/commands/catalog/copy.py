@@ -18,14 +18,16 @@ from bao_backup.cli.selection.cluster import (
 )
 from bao_backup.cli.selection.destination import open_destination
 from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients
-from bao_backup.cli.selection.target import SelectedBackups, select_backups
+from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.resolve.local import settings_of_copy
+from bao_backup.core.resolve.local import fallback_locations, settings_of_copy
 from bao_backup.core.resolve.overrides import copies_with
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import RunSettings, SecondaryRules
 from bao_backup.executor.tasks.copy import CopyOrder, check_same_keys, open_second
+from bao_backup.executor.tasks.copy_route import Role
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import COPY
 from bao_backup.flows.catalog.verify import VerifyVerdict
@@ -76,16 +78,19 @@ def copy_command(
 ) -> int:
     """Copy the good backups of a cluster into a secondary target, where they are missing or damaged.
 
-    Each backup is verified on the way, and keeps its key, its receipt and its signature. Only the `retention`
-    of one of `secondaryTargets` deletes backups. The `maxAge` of `copy` applies unless --into, --since or
-    --until is given.
+    They come from the primary target, and from each fallback that took them itself; --into primary fetches
+    those. Each backup is verified on the way, and keeps its key, its receipt and its signature.
+
+    Only the `retention` of one of `secondaryTargets` deletes backups. The `maxAge` of `copy` applies unless
+    --into, --since or --until is given.
     """
 
     def load() -> CopyOrder:
         selected = select_backups(source)
         if into is not None and (":" in into or "/" in into or selected.spec is None):
             check_same_keys(selected, into)
-            return CopyOrder(selected, open_destination(source, selected, into, into_credentials), selection)
+            second = open_destination(source, selected, into, into_credentials)
+            return _order(source, selected, second, selection, None)
         refuse_recipients(source)
         if into_credentials is not None:
             hint = "give --into URL, or put the target's Secret into the folder of --secrets"
@@ -97,7 +102,7 @@ def copy_command(
         second = open_second(settings)
         for warning in second.target.warnings:
             print_message(f"warning: {warning}")
-        return CopyOrder(selected, second, wanted, settings.secondary if settings else None)
+        return _order(source, selected, second, wanted, settings.secondary if settings else None)
 
     with reporter_for(quiet=quiet) as reporter:
         done, ended = run_task(
@@ -111,6 +116,27 @@ def copy_command(
     announce(ended)
     possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
     return print_verdicts(done.verdicts, done.error, possible, output=output, quiet=quiet)
+
+
+def _order(
+    source: ClusterSelection,
+    selected: SelectedBackups,
+    second: OpenTarget,
+    selection: Selection,
+    rules: SecondaryRules | None,
+) -> CopyOrder:
+    """The order with its sources: the target that was named, or else the primary and the fallback ones."""
+    if source.target_name not in {None, "", PRIMARY}:
+        return CopyOrder(selected, second, selection, rules, Role.SECONDARY)
+    if selected.settings is not None and selected.settings.fallback:  # a manager's run
+        return CopyOrder(selected, second, selection, rules, Role.FALLBACK)
+    if selected.spec is None or source.config is None:
+        return CopyOrder(selected, second, selection, rules)
+    fallbacks = fallback_locations(
+        selected.spec, selected.prefix, secrets_beside(source.config, source.secrets)
+    )
+    fallbacks.pop(rules.name if rules else "", None)
+    return CopyOrder(selected, second, selection, rules, Role.PRIMARY, fallbacks)
 
 
 def _settings_for(

@@ -16,8 +16,7 @@ from bao_backup.cli.selection.target import (
     select_backups,
 )
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
-from bao_backup.core.catalog.holds import RELEASES, Hold, HoldKind, Release
-from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.holds import MARKS, RELEASES, Hold, HoldKind, Release, is_held_by, marked_backups
 from bao_backup.core.catalog.names import named_statements
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
@@ -105,17 +104,17 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
 def _holds(
     selected: SelectedBackups, backup: StoredBackup, backups: Iterable[StoredBackup]
 ) -> Iterator[Hold]:
-    """The backup's own holds, and the marks of newer backups that have shrunk."""
+    """The backup's own holds, and the marks of other backups that keep it."""
     now = datetime.now(UTC)
     yield from holds_of(selected.store, backup, now)
-    for newer in backups:
-        if newer.shrunk and age_order(newer) > age_order(backup) and newer.taken <= now:
-            yield from (hold for hold in holds_of(selected.store, newer, now) if hold.kind is HoldKind.SHRUNK)
+    for marked in marked_backups(backups, now):
+        if marked.key != backup.key and is_held_by(marked, backup):
+            yield from (hold for hold in holds_of(selected.store, marked, now) if hold.kind in MARKS)
 
 
 def _pair(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
     if hold.backup != backup.key:
-        return "kept for", f"{hold.backup.rpartition('/')[2]}, which has shrunk {hold.words}"
+        return "kept for", f"{hold.backup.rpartition('/')[2]}, which has {hold.kind} {hold.words}"
     return "kept" if hold.kind in {HoldKind.UNKNOWN, HoldKind.CLASS} else hold.kind, hold.words
 
 

@@ -32,6 +32,7 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_at
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.catalog.find import find_newest
+from bao_backup.flows.catalog.holds.read import describe_fork
 from bao_backup.flows.catalog.sizes import find_wrong_sizes
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
@@ -125,7 +126,9 @@ def ask_targets(
     def look(target: WatchedTarget) -> SeenTarget:
         there = target.select()
         backups = there.backups()
-        return SeenTarget(backups, *find_newest(there.store, backups, there.trusted, now))
+        newest, refused = find_newest(there.store, backups, there.trusted, now)
+        fork = describe_fork(there.store, backups)
+        return SeenTarget(backups, newest, refused, fork=fork, signed=bool(there.trusted))
 
     def compare(target: WatchedTarget, seen: SeenTarget, doubtful: list[StoredBackup]) -> SeenTarget:
         return seen._replace(wrong_sizes=find_wrong_sizes(target.select().store, doubtful))

@@ -140,6 +140,8 @@ class StartTask(Value, frozen=True, kw_only=True, tag=True):
     earlier: str = ""
     #: One of `secondaryTargets`; empty for the primary target, and for `spec.backup.copy`.
     target: str = ""
+    #: For a copy while the primary target fails: the fallback target that it reads from.
+    source: str = ""
 
 
 class DeleteRun(Value, frozen=True, kw_only=True, tag=True):

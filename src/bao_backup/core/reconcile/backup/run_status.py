@@ -11,6 +11,7 @@ from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
+from bao_backup.core.reconcile.backup.holds import record_holds
 from bao_backup.core.reconcile.backup.observed import Run
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result, RetentionOutcome
@@ -78,16 +79,13 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
         )
     elif not attempt.target:
         current.remove_condition("EncryptionStopped")
-    if attempt.target:
-        # The conditions are about the primary target. A fallback may add a loss, and never ends one.
-        if result.shrunk:
-            _record_inventory(current, result)
+    record_holds(current, result, by_fallback=bool(attempt.target))
+    if attempt.target:  # the other conditions are about the primary target
         return
     if before is not None and before.target:
         before = current.observed.status.last_primary_backup
     _record_move(current, result, before)
     _record_keys(current, result)
-    _record_inventory(current, result)
     _record_retention(current, result, before)
 
 
@@ -169,21 +167,6 @@ def _record_keys(current: Round, result: Result) -> None:
     status, reason, message = _KEYS[result.keys.state]
     message = message.format(key=result.keys.key or "the last backup")
     current.set_condition("KeysProven", status, reason, message, since=result.finished)
-
-
-def _record_inventory(current: Round, result: Result) -> None:
-    """The condition InventoryDropped. It is there until somebody accepts the loss."""
-    known = current.status.condition("InventoryDropped")
-    if not result.shrunk:
-        current.remove_condition("InventoryDropped")
-        return
-    message = (
-        f"{result.shrunk} has shrunk; retention drops no older backup: "
-        "look at it with bao-backup diff, then bao-backup accept"
-    )
-    current.set_condition("InventoryDropped", "True", "InventoryDropped", message, since=result.finished)
-    if known is None or known.message != message:
-        current.report("InventoryDropped", message, warning=True)
 
 
 def _record_retention(current: Round, result: Result, before: SuccessfulBackup | None) -> None:

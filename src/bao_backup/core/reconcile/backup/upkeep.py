@@ -12,10 +12,12 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import Task, task_run_name
 from bao_backup.core.catalog.scrub import NOTHING_READ
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary import COPY
 from bao_backup.core.documents.status import ActiveUpkeep, FinishedUpkeep, ObservedSchedule, UpkeepStatus
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
+from bao_backup.core.reconcile.backup.holds import forget_holds, record_holds_of_copy
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.round import Round
@@ -45,7 +47,10 @@ def settle_upkeep(current: Round) -> list[datetime]:
     for kind in kinds:
         _settle_end(current, kind)
     # One runs at a time. The kind that ran longest ago comes first, so that a frequent one keeps none out.
-    in_turn = sorted(kinds, key=lambda kind: _last_end(_status_of(current, kind)))
+    # Only a fallback's handover comes before it: the other targets then copy from a complete primary one.
+    in_turn = sorted(
+        kinds, key=lambda kind: (not _awaits_handover(current, kind), _last_end(_status_of(current, kind)))
+    )
     wakes = [_settle_start(current, kind) for kind in in_turn]
     return [wake for wake in wakes if wake is not None]
 
@@ -59,10 +64,10 @@ def _status_of(current: Round, kind: Upkeep) -> UpkeepStatus:
 
 
 def _start_task(current: Round, kind: Upkeep, name: str) -> None:
-    reads_primary = not kind.target or kind.task is Task.COPY
-    current.act(
-        StartTask(name=name, earlier=current.known_backup if reads_primary else "", target=kind.target)
-    )
+    source = _source_of_copies(current, kind) if kind.task is Task.COPY else ""
+    reads_primary = not source and (not kind.target or kind.task is Task.COPY)
+    earlier = current.known_backup if reads_primary else ""
+    current.act(StartTask(name=name, earlier=earlier, target=kind.target, source=source))
 
 
 def _spec_of(current: Round, kind: Upkeep) -> UpkeepSpec | None:
@@ -81,6 +86,8 @@ def _settle_end(current: Round, kind: Upkeep) -> None:
             current.status = kind.put_into(current.status, None)
             current.remove_condition(kind.condition)
             record_warnings(current, kind.words, None)
+            if kind.task is Task.COPY:
+                forget_holds(current, kind.target or COPY)
     elif status.active is not None:
         followed = _follow(current, kind, status, status.active)
         current.status = kind.put_into(current.status, followed)
@@ -117,11 +124,18 @@ def _start_if_due(
         status, since = _follow_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
         schedule = Schedule.parse(spec.schedule, document.spec.backup.time_zone)
         slot, wake = schedule.latest_between(since, now), schedule.next_after(now)
+    if slot is None and _awaits_handover(current, kind):
+        slot = now.replace(microsecond=0)
     if slot is None or status.active is not None:
         return status, wake
     if document.spec.paused or restore_hold(document) or observed.stopping or observed.terminating:
         return status, wake
-    if kind.target and kind.task is Task.COPY and _primary_fails(current):
+    if (
+        kind.target
+        and kind.task is Task.COPY
+        and _primary_fails(current)
+        and not _source_of_copies(current, kind)
+    ):
         return status, wake  # there is nothing to read; its next backup makes the copy due
     if not observed.upkeep_room or any(_status_of(current, each).active for each in _kinds(current)):
         return status, now + REQUEUE_AFTER
@@ -148,6 +162,32 @@ def _retry_at(kind: Upkeep, status: UpkeepStatus) -> datetime | None:
 def _primary_fails(current: Round) -> bool:
     condition = current.status.condition(PRIMARY_WORKS)
     return condition is not None and condition.status == "False"
+
+
+def _fallback_names(current: Round) -> tuple[str, ...]:
+    backup = current.document.spec.backup if current.document else None
+    return backup.fallback_names if backup else ()
+
+
+def _source_of_copies(current: Round, kind: Upkeep) -> str:
+    """The fallback that took the last backup, which the other targets then copy from. Else empty."""
+    last = current.status.last_successful_backup
+    source = last.target if last else ""
+    return source if source != kind.target and source in _fallback_names(current) else ""
+
+
+def _awaits_handover(current: Round, kind: Upkeep) -> bool:
+    """Whether this is the copy to a fallback, and none has succeeded since the primary target came back.
+
+    That copy first brings the fallback's own backups into the primary target. It does not wait for its
+    schedule, and is tried once for each backup.
+    """
+    back, status = current.status.condition(PRIMARY_WORKS), _status_of(current, kind)
+    if kind.task is not Task.COPY or kind.target not in _fallback_names(current):
+        return False
+    if back is None or back.status != "True" or status.last_backup_count >= current.status.successful_backups:
+        return False
+    return status.last_success_time is None or status.last_success_time < back.last_transition_time
 
 
 def _follow_schedule(
@@ -208,6 +248,8 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
     )
     status = replace(status, active=None, last=last)
     record_warnings(current, kind.words, result)
+    if kind.task is Task.COPY:
+        record_holds_of_copy(current, kind.target or COPY, result)
     if not kind.target:
         record_checks(current, result)
     if result.succeeded:

@@ -8,7 +8,7 @@ from datetime import datetime
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.expiry import SPARE_PINS, expires, spares
-from bao_backup.core.catalog.holds import PINNED
+from bao_backup.core.catalog.holds import MARKS, PINNED
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import attestation_key, named_statements, pin_key, receipt_key
 from bao_backup.core.documents.target import Target
@@ -17,7 +17,7 @@ from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
 from bao_backup.ports import Store
 
 #: The statements without which a backup would not count, would look better than it is, or would lose its pin.
-_STAYING = {AttestationKind.TAKEN, AttestationKind.DAMAGED, AttestationKind.SHRUNK, PINNED}
+_STAYING = {AttestationKind.TAKEN, AttestationKind.DAMAGED, AttestationKind.RELAYED, PINNED, *MARKS}
 _UNREAD = {
     UnknownFact.NOT_PERMITTED: "these credentials may not read them",
     UnknownFact.NOT_OFFERED: "it does not tell them",

@@ -13,8 +13,10 @@ from msgspec.structs import replace
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.attestation import MAXIMUM_ATTESTATION_SIZE, AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.evidence import DamagedBackup, ShrunkBackup
+from bao_backup.core.catalog.continuity import Mark, describe_break
+from bao_backup.core.catalog.evidence import DamagedBackup, ForkedBackup, ShrunkBackup
 from bao_backup.core.catalog.holds import (
+    MARKS,
     PINNED,
     RELEASES,
     EndedMark,
@@ -23,6 +25,7 @@ from bao_backup.core.catalog.holds import (
     Pin,
     Release,
     ReleasedBackup,
+    describe_mark,
 )
 from bao_backup.core.catalog.moved import folder_of, moved_to
 from bao_backup.core.catalog.names import (
@@ -33,7 +36,7 @@ from bao_backup.core.catalog.names import (
     named_statements,
     plain_key,
 )
-from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.flows.catalog.attestations import read_statement
 from bao_backup.flows.catalog.read import DECODING, Readable, read_small
@@ -43,7 +46,7 @@ _UNREADABLE = "its record cannot be read"
 
 def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[Hold]:
     """The holds of this backup. Reads nothing for a backup without any. Raises StorageError."""
-    for name in named_statements(backup.attestations, {PINNED, AttestationKind.SHRUNK}):
+    for name in named_statements(backup.attestations, {PINNED, *MARKS}):
         if name.what != PINNED or name.moment > now:
             with suppress(ObjectNotFoundError):  # released since the LIST
                 yield read_mark(store, name)
@@ -61,7 +64,7 @@ def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[H
 
 
 def read_mark(store: Readable, name: AttestationName) -> Hold:
-    """A pin, or the mark of a shrunk backup. It holds by its name, whatever is in it. Raises StorageError."""
+    """A pin, or the mark of a loss or a fork. It holds by its name, whatever it says. Raises StorageError."""
     if name.what == PINNED:
         try:
             body = read_small(store, attestation_key(*name), MAXIMUM_ATTESTATION_SIZE)
@@ -73,13 +76,32 @@ def read_mark(store: Readable, name: AttestationName) -> Hold:
         return Hold(
             kind=kind, backup=name.backup, time=pin.time, until=name.moment, by=pin.by, reason=pin.reason
         )
+    mark = read_break(store, name)
+    reason = describe_break(mark) if mark else _UNREADABLE
+    return Hold(kind=HoldKind(name.what), backup=name.backup, time=name.moment, reason=reason)
+
+
+def read_break(store: Readable, name: AttestationName) -> Mark | None:
+    """What the mark of a loss or a fork says. None if it cannot be read. Raises StorageError."""
     try:
-        shrunk = read_statement(store, name, ShrunkBackup).predicate
-        lost = ", ".join(area.loss_in_words for area in shrunk.areas)
-        reason = f"{lost} since {shrunk.previous.rpartition('/')[2]}"
+        if name.what == AttestationKind.FORKED:
+            return read_statement(store, name, ForkedBackup).predicate
+        return read_statement(store, name, ShrunkBackup).predicate
     except (VerificationError, ObjectArchivedError):
-        reason = _UNREADABLE
-    return Hold(kind=HoldKind.SHRUNK, backup=name.backup, time=name.moment, reason=reason)
+        return None
+
+
+def describe_fork(store: Readable, backups: Iterable[StoredBackup]) -> str:
+    """Both sides of the newest fork that nobody has accepted. Empty if there is none, which reads nothing."""
+    forked = next((backup for backup in backups if backup.forked), None)
+    if forked is None:
+        return ""
+    *_, name = named_statements(forked.attestations, {AttestationKind.FORKED})
+    try:
+        sides = read_mark(store, name).reason
+    except StorageError:  # the mark holds by its name, so people must hear of it anyway
+        sides = _UNREADABLE
+    return f"{describe_mark(forked)}: {sides}"
 
 
 def _damage(store: Readable, name: AttestationName) -> Hold:
@@ -117,7 +139,7 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
 def marks_of(name: AttestationName, released: ReleasedBackup) -> list[EndedMark]:
     """The marks that a release may end: those of its own backup and kind. Anybody may have written it."""
     marks = [replace(mark, key=moved_to(folder_of(name.backup), mark.key)) for mark in released.marks]
-    own = named_statements((mark.key for mark in marks), {RELEASES[name.what]})
+    own = named_statements((mark.key for mark in marks), RELEASES[name.what])
     keys = {attestation_key(*each) for each in own if plain_key(each.backup) == plain_key(name.backup)}
     # A copy that encrypts takes releases along, unchanged.
     return [replace(mark, key=beside(name.backup, mark.key)) for mark in marks if mark.key in keys]

@@ -16,7 +16,8 @@ from bao_backup.core.catalog.attestation import (
     SigningKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.holds import RELEASES, EndedMark, ReleasedBackup
+from bao_backup.core.catalog.continuity import break_of, is_explained, is_same_event
+from bao_backup.core.catalog.holds import MARKS, RELEASES, EndedMark, ReleasedBackup
 from bao_backup.core.catalog.names import (
     AttestationName,
     attestation_key,
@@ -34,8 +35,9 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.flows.catalog.attestations import attest, read_statement
+from bao_backup.flows.catalog.holds.accepted import acceptances_in, breaks_of
 from bao_backup.flows.catalog.holds.exemption import delete_mark
-from bao_backup.flows.catalog.holds.read import digest_of, marks_of, read_mark, still_there
+from bao_backup.flows.catalog.holds.read import digest_of, marks_of, read_break, read_mark, still_there
 from bao_backup.flows.catalog.read import Readable, read_receipt, read_small
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
@@ -59,12 +61,15 @@ def release(
     must not keep a full disk full. Raises StorageError.
     """
     marks = []
-    for name in named_statements(backup.attestations, {RELEASES[kind]}):
+    for name in named_statements(backup.attestations, RELEASES[kind]):
         key, hold = attestation_key(*name), read_mark(store, name)
         digest = ""
         with suppress(ObjectArchivedError):  # an archived pin can end, too
             digest = digest_of(store, key) or ""
-        marks.append(EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}"))
+        ended = EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}")
+        if name.what in MARKS and (found := read_break(store, name)):
+            ended = replace(ended, previous=found.previous, areas=break_of(backup.key, found).areas)
+        marks.append(ended)
     released = ReleasedBackup(
         time=now, by=by, reason=reason, marks=tuple(marks), tool=f"bao-backup {__version__}"
     )
@@ -111,7 +116,7 @@ def pass_on_releases(
     The first target may have deleted the backup since. A pin that only the second target has stays. With
     `trusted` keys, one of them must have signed the release. Raises StorageError if the LIST fails.
     """
-    held = {plain_key(copy.key): copy.key for copy in copies if copy.shrunk or copy.pinned_until is not None}
+    held = {plain_key(copy.key): copy.key for copy in copies if copy.marked or copy.pinned_until is not None}
     if not held:
         return
     listed = source.list(min(held).rpartition("/")[0])
@@ -123,8 +128,43 @@ def pass_on_releases(
             if _pass_on(source, second, name, held[plain_key(name.backup)], trusted):
                 context.reporter.report(f"{name.backup} is {name.what} in {second.location}, too")
         except (StorageError, VerificationError) as error:
-            command = f"bao-backup {_COMMANDS[AttestationKind(name.what)]} {name.backup.rpartition('/')[2]}"
-            yield f"{name.backup} is not {name.what} in {second.location}: {error.why}; run `{command}` there"
+            yield _not_repeated(name.backup, AttestationKind(name.what), second, error.why)
+
+
+def pass_on_acceptances(
+    source: Store,
+    second: Store,
+    prefix: str,
+    copies: Sequence[StoredBackup],
+    percent: int,
+    trusted: Sequence[PublicKey],
+    context: RunContext,
+) -> Iterator[str]:
+    """End the marks that `second` made by itself for what somebody has accepted in `source`.
+
+    Yields a warning if that fails. Raises StorageError if a target cannot be read.
+    """
+    marked = [copy for copy in copies if copy.marked]
+    acceptances = list(acceptances_in(source, prefix, trusted)) if marked else []
+    for copy in marked if acceptances else ():
+        context.cancellation.raise_if_cancelled()
+        breaks, accepted = list(breaks_of(second, copy)), [acceptance.what for acceptance in acceptances]
+        if not breaks or not all(is_explained(found, accepted, percent) for found in breaks):
+            continue
+        *_, last = (acceptance for acceptance in acceptances if is_same_event(breaks[0], acceptance.what))
+        try:
+            now, kind = context.clock.now(), AttestationKind.ACCEPTED
+            if warning := release(second, copy, kind, by=last.by, reason=last.reason, now=now):
+                yield warning
+        except StorageError as error:
+            yield _not_repeated(copy.key, AttestationKind.ACCEPTED, second, error.why)
+        else:
+            context.reporter.report(f"{copy.key} is accepted in {second.location}, too")
+
+
+def _not_repeated(key: str, kind: AttestationKind, second: Store, why: str) -> str:
+    command = f"bao-backup {_COMMANDS[kind]} {key.rpartition('/')[2]}"
+    return f"{key} is not {kind} in {second.location}: {why}; run `{command}` there"
 
 
 def _pass_on(

@@ -1,0 +1,52 @@
+"""The conditions about losses and forks that wait for `accept`. A secondary target may have its own."""
+
+from __future__ import annotations
+
+from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.run.outcome import Result
+
+INVENTORY_DROPPED, CLUSTER_FORKED = "InventoryDropped", "ClusterForked"
+
+
+def record_holds(current: Round, result: Result, *, by_fallback: bool) -> None:
+    """Record what a backup run found. The conditions are about the primary target: a fallback ends none."""
+    for type_, message in _messages(result).items():
+        if message:
+            _set(current, type_, type_, message, result)
+        elif not by_fallback:
+            current.remove_condition(type_)
+
+
+def record_holds_of_copy(current: Round, target: str, result: Result) -> None:
+    """Record the holds that a copy found in its target, unless the primary target has them, too."""
+    for reason, message in _messages(result).items():
+        type_ = f"{reason}-{target}"
+        if message and current.status.condition(reason) is None:
+            _set(current, type_, reason, f"in the target {target}, {message}", result)
+        elif result.succeeded:
+            current.remove_condition(type_)
+
+
+def forget_holds(current: Round, target: str) -> None:
+    """Remove the conditions of a target that has left the document."""
+    for reason in (INVENTORY_DROPPED, CLUSTER_FORKED):
+        current.remove_condition(f"{reason}-{target}")
+
+
+def _messages(result: Result) -> dict[str, str]:
+    """The message of each condition. Empty if it does not hold."""
+    shrunk = (
+        f"{result.shrunk} has shrunk; retention drops no older backup: "
+        "look at it with bao-backup diff, then bao-backup accept"
+    )
+    return {
+        INVENTORY_DROPPED: shrunk if result.shrunk else "",
+        CLUSTER_FORKED: f"{result.forked}; retention is on hold" if result.forked else "",
+    }
+
+
+def _set(current: Round, type_: str, reason: str, message: str, result: Result) -> None:
+    known = current.status.condition(type_)
+    current.set_condition(type_, "True", reason, message, since=result.finished)
+    if known is None or known.message != message:
+        current.report(reason, message, warning=True)

@@ -1,0 +1,167 @@
+"""Copies backups from one target into another. A copy task has a route for each source."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import chain
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.copies import missing_copies
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.selection import newest_good
+from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
+from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks.verdicts import collect_verdicts
+from bao_backup.flows.catalog.copy import CopyFlow, missing_statements
+from bao_backup.flows.catalog.copy_recipients import recipient_warnings
+from bao_backup.flows.catalog.holds.arrivals import Arrivals
+from bao_backup.flows.catalog.holds.release import pass_on_acceptances, pass_on_releases
+from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.pipeline import limited
+
+
+class Role(Enum):
+    """What the source of a route is. That limits what it may change in the destination."""
+
+    #: Everything follows it, also `accept` and `unpin`.
+    PRIMARY = auto()
+    #: A person has named it as the source. It ends no hold.
+    SECONDARY = auto()
+    #: It only adds the backups that it took itself.
+    FALLBACK = auto()
+
+
+@dataclass(frozen=True)
+class Route:
+    """A source, a destination, and what each of them holds, newest first."""
+
+    source: SelectedBackups
+    role: Role
+    destination: OpenTarget
+    backups: Sequence[StoredBackup]
+    #: Those of `backups` that the destination should have.
+    wanted: Sequence[StoredBackup]
+    copies: Sequence[StoredBackup]
+
+    @property
+    def missing(self) -> tuple[StoredBackup, ...]:
+        """The wanted backups that have no good copy."""
+        return missing_copies(self.wanted, self.copies)
+
+
+@dataclass(frozen=True)
+class RouteOutcome:
+    """What one route did."""
+
+    verdicts: list[VerifiedBackup]
+    #: Why it ended before all were copied.
+    error: BaoBackupError | None
+    warnings: tuple[str, ...]
+    #: How many of the wanted backups have no copy because they are not good.
+    left_out: int
+    #: How many were not copied completely, because they are in an archive tier.
+    archived: int
+
+
+def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
+    """Copy what the destination lacks. There, a copy that lost more than `percent` of a mount is marked."""
+    source, destination, target = route.source, route.destination, route.destination.target
+    there = {plain_key(copy.key) for copy in route.copies if copy.good}
+    left_out = sum(not backup.good and plain_key(backup.key) not in there for backup in route.wanted)
+    warnings = [describe_left_out(left_out)] if left_out else []
+    authority = None if route.role is Role.FALLBACK else source.store
+    flow = CopyFlow(
+        source.store,
+        destination.store,
+        context,
+        source.trusted,
+        limited(target.max_bytes_per_second or 0, target.part_size, context.clock, context.cancellation.wait),
+        source.recorder,
+        target.recipients,
+        Arrivals(
+            destination.store,
+            source.prefix,
+            route.copies,
+            percent,
+            source.trusted,
+            context.reporter,
+            authority,
+        ),
+    )
+    missing = route.missing
+    if missing:
+        flow.sweep(source.prefix)
+    verdicts, interrupted = collect_verdicts(_verdicts(flow, route))
+    if interrupted is None and route.role is Role.PRIMARY:
+        warnings += _pass_on_releases(route, percent, context)
+    copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
+    warnings += recipient_warnings(
+        destination.store, target.recipients, route.wanted, route.copies, copied, context
+    )
+    done = {verified.key for verified in verdicts}
+    error = _explained(interrupted, destination, sum(backup.key not in done for backup in missing))
+    # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
+    newest = {backup.key for backup in newest_good(route.wanted) if plain_key(backup.key) not in there}
+    archived = {
+        verified.key for verified in verdicts if verified.reason == ObjectArchivedError.reason
+    } - newest
+    if archived:
+        count = count_in_words(len(archived), "archived backup")
+        warnings.append(
+            f"left out: {count}, as {max(archived)}; bao-backup verify KEY prints how to thaw one"
+        )
+    verdicts = [verified for verified in verdicts if verified.key not in archived]
+    return RouteOutcome(verdicts, error, tuple(warnings), left_out, len(archived))
+
+
+def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
+    """The cluster's backups in a target, newest first. Raises StorageError."""
+    return catalogue(target.store.list(prefix), prefix)
+
+
+def describe_left_out(count: int) -> str:
+    """That so many backups are not copied."""
+    return f"left out: {count_in_words(count, 'backup')} not good (bao-backup list)"
+
+
+def _verdicts(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
+    if route.role is Role.FALLBACK:
+        return flow.copy_all(route.missing)
+    return chain(
+        flow.changed(route.wanted, route.copies),
+        flow.copy_all(route.missing),
+        # A pin reaches its copy however old the backup is.
+        flow.copy_statements(missing_statements(route.backups, route.copies), route.copies),
+        flow.copy_damage(route.backups, route.copies),
+    )
+
+
+def _pass_on_releases(route: Route, percent: int, context: RunContext) -> list[str]:
+    """Repeat `accept` and `unpin` in the destination. Returns warnings."""
+    source, store = route.source, route.destination.store
+    warnings = list(pass_on_releases(source.store, store, route.copies, source.trusted, context))
+    if any(copy.marked for copy in route.copies):
+        # Those that are left are the destination's own, or still stand in the source.
+        standing = {plain_key(backup.key) for backup in route.backups if backup.marked}
+        copies = list_backups(route.destination, source.prefix)
+        own = [copy for copy in copies if copy.marked and plain_key(copy.key) not in standing]
+        warnings += pass_on_acceptances(
+            source.store, store, source.prefix, own, percent, source.trusted, context
+        )
+    return list(dict.fromkeys(warnings))
+
+
+def _explained(
+    interrupted: InterruptedRunError | None, destination: OpenTarget, left: int
+) -> BaoBackupError | None:
+    """A run that has no more time fails because of what is missing, and not as one that a person ended."""
+    if not isinstance(interrupted, DeadlineError) or left <= 0:
+        return interrupted
+    why = f"{interrupted.why}, and it still lacks {count_in_words(left, 'backup')}"
+    return CopiesMissingError(f"copy to {destination.location}", why)

@@ -1,0 +1,52 @@
+"""Reads which losses and forks a target has marked, and which ones people have accepted there."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from bao_backup.core.catalog.attestation import AttestationKind, PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.continuity import Break, break_of
+from bao_backup.core.catalog.holds import MARKS, ReleasedBackup
+from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.flows.catalog.attestations import read_statement
+from bao_backup.flows.catalog.holds.read import marks_of, read_break, still_there
+from bao_backup.flows.catalog.read import Readable
+
+
+class Acceptance(NamedTuple):
+    """A break that a person has accepted."""
+
+    what: Break
+    by: str
+    reason: str
+
+
+def breaks_of(store: Readable, backup: StoredBackup) -> Iterator[Break]:
+    """What the backup's marks stand for. Reads nothing for a backup without any. Raises StorageError."""
+    for name in named_statements(backup.attestations, MARKS):
+        with suppress(ObjectNotFoundError):  # accepted since the LIST
+            mark = read_break(store, name)
+            yield break_of(backup.key, mark) if mark else Break(AttestationKind(name.what), backup.key)
+
+
+def acceptances_in(store: Readable, prefix: str, trusted: Sequence[PublicKey]) -> Iterator[Acceptance]:
+    """The acceptances in a cluster's folder, also of backups that were deleted since.
+
+    One counts only if its mark is gone, and with `trusted` keys only if it is signed. Raises StorageError.
+    """
+    keys = [stored.key for stored in store.list(prefix)]
+    for name in named_statements(keys, {AttestationKind.ACCEPTED}):
+        try:
+            released = read_statement(store, name, ReleasedBackup, trusted).predicate
+        except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
+            continue  # the hold stays, and each copy warns of it
+        for mark in marks_of(name, released):
+            if not still_there(store, [mark]):
+                (ended,) = named_statements([mark.key], MARKS)
+                what = Break(AttestationKind(ended.what), name.backup, mark.previous, mark.areas)
+                yield Acceptance(what, released.by, released.reason)

@@ -1,0 +1,95 @@
+"""Marks a copy that does not continue the backups in its new target.
+
+The source may not know of the break: it may have been emptied, or never had the backups before it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.continuity import Break, Mark, break_of, is_explained
+from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.errors.storage import ObjectArchivedError
+from bao_backup.flows.catalog.continuity import compare_with_predecessors, write_mark
+from bao_backup.flows.catalog.holds.accepted import acceptances_in, breaks_of
+from bao_backup.ports import Reporter, Store
+
+
+class Arrivals:
+    """Follows the copies that arrive in one target during one run.
+
+    Args:
+        store: the target.
+        prefix: the cluster's folder.
+        backups: what it holds so far, newest first.
+        percent: the share of its entries that a mount may lose.
+        trusted: with any key here, only what one of them signed counts.
+        reporter: of the run.
+        authority: another target whose acceptances count here: the primary one.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        prefix: str,
+        backups: Iterable[StoredBackup],
+        percent: int,
+        trusted: Sequence[PublicKey],
+        reporter: Reporter,
+        authority: Store | None = None,
+    ) -> None:
+        self._store = store
+        self._prefix = prefix
+        self._backups = list(backups)
+        self._percent = percent
+        self._trusted = trusted
+        self._reporter = reporter
+        self._authority = authority
+        #: The marks that came or were written during this run.
+        self._new_breaks: list[Break] = []
+
+    def missing_marks(self, receipt: Receipt) -> list[Mark]:
+        """The marks that this backup needs here: none for an event that is marked or accepted already.
+
+        Raises StorageError.
+        """
+        try:
+            found = compare_with_predecessors(
+                self._store, receipt, self._backups, self._percent, self._trusted
+            )
+        except ObjectArchivedError as error:  # retention keeps a backup whose receipt it cannot read
+            self._reporter.report(f"{receipt.key} was not compared with the backup before it: {error.why}")
+            return []
+        return [
+            mark
+            for mark in found.marks
+            if not is_explained(break_of(receipt.key, mark), self._known_breaks(), self._percent)
+        ]
+
+    def admit(self, copy: StoredBackup, receipt: Receipt, marks: Iterable[Break]) -> None:
+        """Judge a copy that has all but its `receipt`, and brought these marks along. Raises StorageError."""
+        self._new_breaks += marks
+        for mark in self.missing_marks(receipt):
+            write_mark(self._store, receipt.key, receipt.sha256, mark)
+            self._new_breaks.append(break_of(receipt.key, mark))
+        arrived = replace(
+            copy, key=receipt.key, size=receipt.size, shrunk=False, forked=False, attestations=()
+        )
+        others = (backup for backup in self._backups if backup.key != arrived.key)
+        self._backups = sorted((arrived, *others), key=age_order, reverse=True)
+
+    def _known_breaks(self) -> list[Break]:
+        return [*self._earlier_breaks, *self._new_breaks]
+
+    @cached_property
+    def _earlier_breaks(self) -> list[Break]:
+        known = [found for backup in self._backups for found in breaks_of(self._store, backup)]
+        for store in filter(None, (self._store, self._authority)):
+            known += (accepted.what for accepted in acceptances_in(store, self._prefix, self._trusted))
+        return known
