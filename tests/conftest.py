@@ -8,7 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
-from tests.harness import trust
+from tests.harness import isolation, trust
+
+from bao_backup.managers.folders import default_state
 
 pytest_plugins = [
     "tests.random_order",
@@ -22,6 +24,8 @@ pytest_plugins = [
     "tests.cluster.node.fixtures",
 ]
 
+isolation.isolate()
+
 # A test that is about it names a stand-in; elsewhere nobody waits for a service that is not there.
 os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 os.environ["GCE_METADATA_HOST"] = os.environ["GCE_METADATA_IP"] = "127.0.0.1:9"
@@ -33,11 +37,6 @@ trust.distrust_public_authorities()
 os.environ["GOMAXPROCS"] = "1"
 # Their heaps are small, so they would spend a tenth of their time on collecting them.
 os.environ["GOGC"] = "250"
-
-# Commands use the server and the login of the shell. No test may reach those of the person who runs it.
-for _name in list(os.environ):
-    if _name.startswith(("BAO_", "VAULT_")) and not _name.startswith("BAO_BACKUP_"):
-        del os.environ[_name]
 
 # The time to make or to run an example depends on the machine, so it fails no property.
 settings.register_profile("random", deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -54,6 +53,24 @@ def _signals_as_before() -> Iterator[None]:
     for number, handler in before.items():
         if signal.getsignal(number) is not handler:
             signal.signal(number, handler)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Iterator[None]:
+    """Fail a test whose default state is the machine's, also on a machine that has none."""
+    result = yield
+    if isolation.is_protected(default_state()):
+        pytest.fail(f"commands of this test would use {default_state()}: keep STATE_DIRECTORY set")
+    return result
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown() -> Iterator[None]:
+    """Fail a test that has reached for the machine's own files, or whose fixtures or programs have."""
+    result = yield
+    if accesses := isolation.take_accesses():
+        pytest.fail(f"the test used this machine's own state, configuration or logins: {accesses}")
+    return result
 
 
 def pytest_collection() -> None:

@@ -27,7 +27,7 @@ FIRST = datetime(2026, 11, 1, 2, tzinfo=UTC)
 DAY = timedelta(days=1)
 RECORDS = ((b"core/lock", b"PRIVATE VALUE"), (b"sys/policy/backup", b"PRIVATE VALUE"))
 #: What no variable of the machine may change.
-CONFIGURING = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_", "AWS_", "STATE_DIRECTORY")
+CONFIGURING = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_", "AWS_")
 #: The machine is not asked for an identity.
 NOT_ASKED = {
     "AWS_EC2_METADATA_DISABLED": "true",

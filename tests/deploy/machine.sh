@@ -13,13 +13,18 @@ if [ $$ != 1 ]; then
     timeout -s KILL 600 unshare --mount --pid --net --ipc --uts --cgroup --kill-child sh "$0" "$1" "$2"
   exit
 fi
+# The copy has none of this machine's own state, configuration or logins: whiteouts hide them unread.
+for own in var/lib/bao-backup etc/bao-backup; do
+  (umask 022 && mkdir -p "$1/changes/${own%/*}")
+  mknod "$1/changes/$own" c 0 0
+done
 mount -t overlay overlay -o "lowerdir=/,upperdir=$1/changes,workdir=$1/work" "$1/copy"
 cd "$1/copy"
 mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
 mount -t sysfs -o ro sysfs sys
 mount -t cgroup2 none sys/fs/cgroup
-for folder in dev run tmp var/tmp; do mount -t tmpfs none $folder; done
+for folder in dev run tmp var/tmp root home; do mount -t tmpfs none $folder; done
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev
 mkdir dev/pts dev/shm trial old units
 mount -t devpts -o newinstance devpts dev/pts

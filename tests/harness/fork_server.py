@@ -19,6 +19,8 @@ import time
 from contextlib import suppress
 from multiprocessing.connection import Connection
 
+from tests.harness import isolation
+
 import bao_backup
 
 #: What the program imports only when it needs it, and needs often.
@@ -107,6 +109,8 @@ if __name__ == "__main__":
         sys.exit(f"{loaded} would miss each test's variables: add the module that imports it to NOT_YET")
     gc.freeze()
     gc.enable()
+    if sys.argv[2:]:
+        isolation.guard(*sys.argv[2:])
     request = serve(socket.socket(fileno=int(sys.argv[1])))
     try:
         become(*request)

@@ -19,7 +19,7 @@ from contextlib import suppress
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from tests.harness import trust
+from tests.harness import isolation, trust
 from tests.harness.errors import HarnessError
 
 _ROOT = Path(__file__).parents[2]
@@ -33,7 +33,12 @@ def start(command, *, stdout, stderr, stdin=None, env=None, cwd=None):
     with open(os.devnull, "rb") as nothing:
         stdin = stdin or nothing
         if can_fork(words):
-            return Forked(words, (stdin, stdout, stderr), os.environ if env is None else env, cwd)
+            return Forked(
+                words,
+                (stdin, stdout, stderr),
+                os.environ if env is None else isolation.with_own_state(env),
+                cwd,
+            )
         streams = {"stdin": stdin, "stdout": stdout, "stderr": stderr}
         return subprocess.Popen(words, env=env, cwd=cwd, start_new_session=True, **streams)
 
@@ -120,7 +125,13 @@ def _server():
     ours, theirs = socket.socketpair()
     with theirs:
         server = subprocess.Popen(
-            [sys.executable, "-m", "tests.harness.fork_server", str(theirs.fileno())],
+            [
+                sys.executable,
+                "-m",
+                "tests.harness.fork_server",
+                str(theirs.fileno()),
+                *isolation.guard_arguments(),
+            ],
             cwd=_ROOT,
             # Output is buffered, as for users, and no test's variable lasts.
             env={"LANG": "C.UTF-8", "HOME": os.devnull, "PYTHONPATH": _PATH, **trust.OF_TESTS},

@@ -4,6 +4,8 @@ import json
 import os
 from pathlib import Path
 
+from tests.harness import isolation
+
 #: A certificate whose key was never kept. Some libraries refuse to work without any.
 _UNUSED = Path(__file__).with_name("unused_ca") / "ca.crt"
 OF_TESTS = {"SSL_CERT_FILE": str(_UNUSED), "SSL_CERT_DIR": str(_UNUSED.parent)}
@@ -23,6 +25,7 @@ def distrust_public_authorities() -> None:
 
 def trust_as_the_machine() -> None:
     """Undo that, for a store that a person names."""
+    isolation.use_cloud_logins()
     own = for_downloads()
     for name in os.environ.keys() - own.keys():
         del os.environ[name]
@@ -30,8 +33,8 @@ def trust_as_the_machine() -> None:
 
 
 def for_downloads() -> dict[str, str]:
-    """The environment with the machine's own CAs."""
+    """The environment with the machine's own CAs, and its home."""
     if _SAVED not in os.environ:
         return dict(os.environ)
     others = {name: value for name, value in os.environ.items() if name not in (*OF_TESTS, _SAVED)}
-    return others | json.loads(os.environ[_SAVED])
+    return isolation.with_home_of_machine(others | json.loads(os.environ[_SAVED]))

@@ -1,0 +1,182 @@
+"""Keeps tests away from the machine's own state, configuration and logins.
+
+Tests get a home and a state directory of their own, and none of the variables that name a login. A guard
+refuses every access to the real files, in this process and in forked programs, and fails the test.
+"""
+
+import atexit
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+OF_SYSTEM = ("/var/lib/bao-backup", "/etc/bao-backup")
+IN_HOME = (
+    ".local/state/bao-backup",
+    ".vault-token",
+    ".bao-token",
+    ".vault",
+    ".bao",
+    ".kube",
+    ".aws",
+    ".azure",
+    ".config/gcloud",
+)
+#: These name files of the person who runs the tests.
+_FILES = (
+    *(
+        "STATE_DIRECTORY",
+        "BAO_BACKUP_CONFIG",
+        "BAO_BACKUP_SECRETS",
+        "BAO_BACKUP_CREDENTIALS",
+        "BAO_BACKUP_STATE",
+    ),
+    *("KUBECONFIG", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "GOOGLE_APPLICATION_CREDENTIALS"),
+    *("CLOUDSDK_CONFIG", "AZURE_CONFIG_DIR"),
+)
+_OF_HOME = ("HOME", "XDG_")
+_OF_CLOUDS = ("AWS_", "AZURE_", "GOOGLE_", "CLOUDSDK_", "IDENTITY_", "MSI_")
+_OF_PRODUCT = (
+    "BAO_",
+    "VAULT_",
+    "BACKUP_",
+    "CLUSTER_",
+    "STATE_DIRECTORY",
+    "KUBECONFIG",
+    "KUBERNETES_SERVICE_",
+)
+#: These say where the test servers are installed, and stay.
+_OF_SERVERS = {"BAO_BACKUP_SERVERS", "XDG_CACHE_HOME"}
+#: Passes the machine's own values on to pytest's workers.
+_SAVED = "TESTS_VARIABLES_OF_MACHINE"
+#: The audit events whose first argument is a path.
+_EVENTS = frozenset(
+    (
+        *("open", "sqlite3.connect", "shutil.rmtree", "shutil.copytree", "os.listdir", "os.scandir"),
+        *("os.mkdir", "os.remove", "os.rmdir", "os.rename", "os.chmod", "os.chown"),
+    )
+)
+
+#: The machine's paths that the guard protects, and the file in which it notes each access.
+_protected: list[str] = []
+_log: list[str] = []
+
+
+def isolate() -> None:
+    """For this process, and those that it starts."""
+    own = {
+        name: value
+        for name, value in os.environ.items()
+        if name.startswith((*_OF_HOME, *_OF_CLOUDS, *_OF_PRODUCT))
+    }
+    machine = json.loads(os.environ.setdefault(_SAVED, json.dumps({"HOME": str(Path.home())} | own)))
+    for name in own.keys() - _OF_SERVERS:
+        del os.environ[name]
+    folder = Path(tempfile.mkdtemp(prefix="bao-backup-tests-"))
+    atexit.register(_remove, folder, os.getpid())
+    (folder / "home").mkdir()
+    os.environ.update(HOME=f"{folder}/home", STATE_DIRECTORY=f"{folder}/state")
+    os.environ.setdefault("XDG_CACHE_HOME", f"{machine['HOME']}/.cache")
+    paths = [*OF_SYSTEM, *(f"{machine['HOME']}/{name}" for name in IN_HOME)]
+    paths += (os.path.abspath(path) for name in _FILES for path in machine.get(name, "").split(":") if path)
+    paths += [f"{machine['XDG_STATE_HOME']}/bao-backup"] if machine.get("XDG_STATE_HOME") else []
+    # A variable may name /dev/null, or a folder that holds the project or the temporary files.
+    needed = (os.devnull, __file__, str(folder))
+    guard(str(folder / "accesses"), *(path for path in paths if not any(_is_below(n, path) for n in needed)))
+    _give_children_a_state()
+
+
+def _remove(folder: Path, pid: int) -> None:
+    if os.getpid() == pid:  # not in a fork
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def guard(log: str, *paths: str) -> None:
+    """Refuse each access to these paths from now on, and note it in the file `log`."""
+    _log.append(log)
+    _protected.extend(paths)
+    sys.addaudithook(_audit)
+
+
+def guard_arguments() -> tuple[str, ...]:
+    """The arguments of `guard` for another process. None outside the tests."""
+    return (*_log, *_protected)
+
+
+def _audit(event, arguments):
+    if event in _EVENTS and isinstance(arguments[0], str | bytes | os.PathLike):
+        path = os.fsdecode(arguments[0]).removeprefix("file://").removeprefix("file:")
+        if path.startswith(tuple(_protected)) and is_protected(path):
+            with open(_log[0], "a") as log:
+                print(event, path, file=log)
+            raise PermissionError(13, "tests must leave this machine's own files alone", path)
+
+
+def is_protected(path) -> bool:
+    """Whether the path is one of the machine's own, or below one."""
+    return any(_is_below(str(path), protected) for protected in _protected)
+
+
+def _is_below(path: str, folder: str) -> bool:
+    return f"{path}/".startswith(f"{folder.rstrip('/')}/")
+
+
+def take_accesses() -> list[str]:
+    """What the guard has refused since the last call. The program may have caught the error."""
+    log = Path(_log[0])
+    if not log.exists():
+        return []
+    lines = log.read_text().splitlines()
+    log.unlink()
+    return lines
+
+
+def with_own_state(variables):
+    """A program's variables with a state directory: root's default is the machine's, whatever HOME says."""
+    if "STATE_DIRECTORY" in variables or not _log:
+        return variables
+    home = variables.get("HOME")
+    base = variables.get("XDG_STATE_HOME") or (home and f"{home}/.local/state")
+    state = f"{base}/bao-backup"
+    if not base or is_protected(state):
+        state = str(Path(_log[0]).with_name("state"))
+    return {**variables, "STATE_DIRECTORY": state}
+
+
+def _give_children_a_state() -> None:
+    """Many tests give a shell only a few variables, and any shell may run bao-backup."""
+    start = subprocess.Popen.__init__
+
+    def start_isolated(self, *arguments, env=None, **options):
+        if env is not None and not _called_by_product():
+            env = with_own_state(env)
+        start(self, *arguments, env=env, **options)
+
+    subprocess.Popen.__init__ = start_isolated
+
+
+def _called_by_product() -> bool:
+    """The product chooses the variables of its children, and tests check that choice."""
+    frame = sys._getframe(2)
+    while frame.f_back and frame.f_globals.get("__name__", "").startswith(("subprocess", "asyncio")):
+        frame = frame.f_back
+    return frame.f_globals.get("__name__", "").startswith("bao_backup")
+
+
+def with_home_of_machine(variables: dict[str, str]) -> dict[str, str]:
+    """The variables with the real home, in which pip, npm and Go have their mirrors and caches."""
+    machine = json.loads(variables.get(_SAVED, "{}"))
+    others = {name: value for name, value in variables.items() if name != _SAVED}
+    return others | {name: value for name, value in machine.items() if name.startswith(_OF_HOME)}
+
+
+def use_cloud_logins() -> None:
+    """Give this process the machine's logins of the clouds, for a store that a person names."""
+    machine = json.loads(os.environ[_SAVED])
+    os.environ.update(
+        {name: value for name, value in machine.items() if name.startswith((*_OF_HOME, *_OF_CLOUDS))}
+    )
+    _protected[:] = OF_SYSTEM

@@ -1,0 +1,86 @@
+"""No test reaches the machine's own state, configuration or logins, and one that tries fails."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.harness import forks, isolation
+from tests.project.tree import ROOT
+
+WHERE = "from bao_backup.managers.folders import default_state; print(default_state())"
+#: Each catches its error, as the program might. They run on a "machine" whose home is a temporary folder.
+OFFENDERS = """
+import contextlib, os, sqlite3, sys
+from tests.harness import forks
+
+def test_login():
+    with contextlib.suppress(OSError):
+        open({home!r} + "/.vault-token").close()
+
+def test_state():
+    with contextlib.suppress(OSError):
+        sqlite3.connect("file:" + {home!r} + "/state/state.db?mode=rwc", uri=True).close()
+
+def test_program():
+    forks.run([sys.executable, "-m", "bao_backup", "list", "--config", {home!r} + "/clusters.yaml"])
+
+def test_default_state(monkeypatch):
+    monkeypatch.delenv("STATE_DIRECTORY")
+    monkeypatch.setenv("HOME", {home!r})
+
+def test_innocent():
+    assert not {{"BAO_TOKEN", "AWS_SECRET_ACCESS_KEY", "BAO_BACKUP_CONFIG"}} & set(os.environ)
+    assert not os.path.exists(os.path.expanduser("~/.vault-token"))
+"""
+
+
+def test_a_program_with_few_variables_has_a_state_of_its_own(tmp_path):
+    """Also as root, and also behind a shell."""
+    script = tmp_path / "where.py"
+    script.write_text(WHERE)
+    shell = ["/bin/sh", "-c", '"$0" "$1"', sys.executable, script]
+    for variables in ({}, {"HOME": str(tmp_path)}):
+        started = subprocess.run(shell, env=variables, capture_output=True, text=True, check=True)
+        for done in (started, forks.run([sys.executable, script], env=variables)):
+            state = Path(done.stdout.strip())
+            assert (state.is_absolute(), isolation.is_protected(state)) == (True, False)
+
+
+def test_the_guard_fails_each_test_that_tries(tmp_path):
+    """And it keeps the access from happening."""
+    home = tmp_path / "home"
+    (home / "state").mkdir(parents=True)
+    (home / ".vault-token").write_text("token")
+    (home / "clusters.yaml").write_text(json.dumps({}))
+    (tmp_path / "test_offenders.py").write_text(OFFENDERS.format(home=str(home)))
+    machine = isolation.with_home_of_machine(dict(os.environ)) | {
+        "HOME": str(home),
+        "STATE_DIRECTORY": str(home / "state"),
+        "BAO_BACKUP_CONFIG": str(home / "clusters.yaml"),
+        "BAO_TOKEN": "token",
+        "AWS_SECRET_ACCESS_KEY": "key",
+    }
+    machine.pop("XDG_STATE_HOME", None)
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-p",
+        "tests.conftest",
+        "-o",
+        f"cache_dir={tmp_path}/cache",
+        "-rfE",
+        tmp_path / "test_offenders.py",
+    ]
+    done = subprocess.run(command, cwd=ROOT, env=machine, capture_output=True, text=True, check=False)
+    blamed = {
+        line.rpartition("::")[2].split()[0]
+        for line in done.stdout.splitlines()
+        if line.startswith(("FAILED", "ERROR"))
+    }
+    assert blamed == {"test_login", "test_state", "test_program", "test_default_state"}, (
+        done.stdout + done.stderr
+    )
+    assert list((home / "state").iterdir()) == []
