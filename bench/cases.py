@@ -7,6 +7,7 @@ from collections.abc import Callable
 from bench.backup.encrypted import encrypted
 from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue, requests
+from bench.fleet import fleet
 from bench.lost_ca import lost_ca
 from bench.many_secrets import many_secrets
 from bench.opening import opening
@@ -39,6 +40,7 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "verify": verify,
     "opening": opening,
     "page": lambda stage, plan: status_page(stage.folder, plan.clusters),
+    "fleet": fleet,
     "secrets": lambda stage, plan: many_secrets(stage.folder, plan.records, plan.history, stage.say),
     "recover": lambda stage, plan: recovering(stage.folder, plan.recovered, stage.say),
     "pki": lambda stage, plan: lost_ca(stage.folder, plan.recovered, stage.say),

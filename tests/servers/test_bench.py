@@ -28,7 +28,7 @@ TREE = Path(__file__).resolve().parents[2]
 GROUPS = {
     "real": ("backup", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
-    "files": ("page", "secrets", "recover", "pki"),
+    "files": ("page", "fleet", "secrets", "recover", "pki"),
     "operator": ("operator",),
     "targets": ("targets",),
     "beside a failure": ("opening",),
@@ -98,6 +98,7 @@ def test_secrets_and_the_status_page(tmp_path: Path) -> None:
     """The cases themselves check each answer, and what the server has afterwards."""
     found = measured(tmp_path, "files")
     assert targets(found["page"]) == [None, 300, 300, 300]
+    assert targets(found["fleet"]) == [5, 25]
     assert targets(found["secrets"]) == [None, None, 1.2, 1.2, None, 150]
     assert targets(found["recover"]) == [0.1, 150]
     assert targets(found["pki"]) == [None, 150]
