@@ -35,6 +35,7 @@ markdown_extensions:
 
 nav:
   - Home: README.md
+  - All pages: docs/README.md
   - "Emergency: the cluster is gone": docs/how-to/disaster-recovery.md
   - "Emergency: a secret is lost": docs/how-to/opening-a-backup.md
   - Start:
