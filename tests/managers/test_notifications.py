@@ -57,7 +57,7 @@ def test_a_killed_manager_loses_no_message(site):
 
 
 def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
-    """A dead receiver and a wrong URL change no outcome."""
+    """A dead receiver and a wrong URL change no outcome. The other receivers are warned of the URL."""
     site.configure(site.document())
     token = site.secrets / "token" / "token"
     with Hook() as hook, Hook() as ping, Hook(500) as dead:
@@ -67,7 +67,9 @@ def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
         token.write_text(site.token)
         done = run(site, "backup", *options, "--ping", ping.address)
     assert (failed.returncode, done.returncode) == (2, 0), done.stderr
-    assert hook.told() == [(state, "BackupFailing", "default/bao") for state in ("firing", "resolved")]
+    told = [("firing", "BackupFailing"), ("firing", "RunWarning"), ("resolved", "BackupFailing")]
+    assert hook.told() == [(*notice, "default/bao") for notice in told]
+    assert not any(SECRET.encode() in request.body for request in (*hook.accepted, *ping.accepted))
     assert [each.path.removeprefix(f"/{SECRET}") for each in ping.accepted] == [
         "/start",
         "/fail",

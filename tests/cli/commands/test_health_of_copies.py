@@ -2,6 +2,7 @@
 
 import itertools
 import os
+import re
 import shutil
 import threading
 from datetime import UTC, datetime, timedelta
@@ -238,3 +239,32 @@ def test_each_cluster_costs_the_same(world, command, as_folder):
 
     calls(1)  # imports
     assert calls(120) < 4.4 * calls(30)
+
+
+@pytest.mark.usefixtures("server")
+def test_a_backup_of_a_fallback_is_expected_in_every_other_target(world, command):
+    """Also in the primary one, once it is back."""
+    places = {name: world.folder / name for name in ("spare", "offsite")}
+    for folder in places.values():
+        folder.mkdir()
+    targets = [
+        {"name": name, "fallback": name == "spare", "target": {"provider": "file", "path": str(folder)}}
+        for name, folder in places.items()
+    ]
+    world.configure(world.document(secondaryTargets=targets))
+    world.target.rmdir()
+    key = command("backup", "-o", "json").json["key"]
+    world.target.mkdir()
+    with time_machine.travel(datetime.now(UTC) + timedelta(seconds=2)):
+        assert (command("backup").code, command("health").code) == (0, 0)
+        for folder in (world.target, places["offsite"]):
+            for file in list(folder.glob(f"{key}*")):
+                file.unlink()
+        findings = command("health", "-o", "json").json["clusters"][0]["findings"]
+        assert [(finding["code"], finding["subject"]) for finding in findings] == [
+            ("CopyOverdue", "offsite"),
+            ("CopyOverdue", "primary"),
+        ]
+        for finding in findings:
+            assert command(*re.search(r"bao-backup (copy.*) with", finding["remedy"])[1].split()).code == 0
+        assert command("health").code == 0
