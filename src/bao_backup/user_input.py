@@ -1,20 +1,24 @@
 """Reads every file and pipe that a user gives, within limits of size, depth and width.
 
-Errors name the limit or the line, and never the content: it may be a secret.
+Errors name the limit or the line, and never the content: it may be a secret. Nor do they repeat a name
+that may be one (`file_names`). A pipe may be asked for many times (`pipes`).
 """
 
 from __future__ import annotations
 
+import errno
 import os
 import re
+import stat
 import sys
-from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from bao_backup.core.decoding import DEEPEST, MOST_VALUES, WIDEST, Limit, LimitError, check_shape, decode_text
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import shown_name, withhold_names
+from bao_backup.pipes import once, read_pipe
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -26,6 +30,7 @@ SMALL = MIB
 LIST = 8 * MIB
 #: 10,000 clusters with their status, as kubectl prints them in JSON and PowerShell saves them in UTF-16.
 DOCUMENTS = 256 * MIB
+_GIVE_A_NAME = "give the name of a file and not its content, or for a variable a pipe: <(printenv NAME)"
 _DOTTED_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{DEEPEST}}}""")
 
 
@@ -41,17 +46,16 @@ def read_bytes(
 
     Args:
         file: None is the standard input.
-        doing: the action, for errors: "read the token in FILE".
+        doing: the action, for errors: "read the token in FILE". FILE is withheld if it may be a secret.
         limit: the largest size, in bytes.
         hint: what to do if it cannot be read.
         kind: the type of the error.
     """
     try:
-        with nullcontext(sys.stdin.buffer) if file is None else Path(file).open("rb") as stream:
-            content = None if file is not None and os.stat(file).st_size > limit else _read(stream, limit)
+        content = _read_file(file, limit)
     except OSError as error:
-        raise kind(doing, (error.strerror or "unreadable").lower(), hint=hint) from error
-    if content is None:
+        raise unreadable(file, doing, error, hint=hint, kind=kind) from error
+    if content is None or len(content) > limit:
         why = f"it is larger than the limit of {limit // MIB} MiB"
         raise kind(doing, why, hint="check that it is the right file")
     return content
@@ -75,14 +79,48 @@ def read_text(
     raise kind(doing, f"it is not UTF-8 text (line {line})", hint="save it as UTF-8")
 
 
-def _read(stream: BinaryIO, limit: int) -> bytes | None:
-    """All that is left in the stream. None if that is more than `limit` bytes."""
+def unreadable(
+    file: Path | str | None,
+    doing: str,
+    error: OSError,
+    *,
+    hint: str | None = None,
+    kind: type[BaoBackupError] = ConfigurationError,
+) -> BaoBackupError:
+    """The error for a file or a folder that cannot be read, with arguments as for `read_bytes`.
+
+    Neither it nor `error`, which may become its cause, repeats a name that may be a secret.
+    """
+    withhold_names(error)
+    if file is not None and (shown := shown_name(file)) != str(file):
+        # Only the last one: a file "token" does not hide that word in "read the token in token".
+        named = list(re.finditer(rf"(?<!\S){re.escape(str(file))}(?![^\s,])", doing))
+        if named:
+            doing = doing[: named[-1].start()] + shown + doing[named[-1].end() :]
+        hint = f"{_GIVE_A_NAME}; {hint}" if hint else _GIVE_A_NAME
+    return kind(doing, (error.strerror or "unreadable").lower(), hint=hint)
+
+
+def _read_file(file: Path | str | None, limit: int) -> bytes | None:
+    """The content, which is cut off soon after the limit. None for a file that is known to be larger."""
+    if file is None:
+        return once("standard input", lambda: _read(sys.stdin.buffer, limit))
+    try:
+        status = os.stat(file)
+    except ValueError:  # a null character, or half of a surrogate pair
+        raise OSError(errno.EINVAL, "it is not a valid name of a file") from None
+    if not stat.S_ISREG(status.st_mode):
+        return read_pipe(Path(file), status, lambda stream: _read(stream, limit))
+    with Path(file).open("rb") as stream:
+        return None if status.st_size > limit else _read(stream, limit)
+
+
+def _read(stream: BinaryIO, limit: int) -> bytes:
+    """All that is left in the stream, or enough to show that it is more than `limit` bytes."""
     chunks, size = [], 0
-    while chunk := stream.read(MIB):
+    while size <= limit and (chunk := stream.read(MIB)):
         chunks.append(chunk)
         size += len(chunk)
-        if size > limit:
-            return None
     return b"".join(chunks)
 
 

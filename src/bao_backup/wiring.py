@@ -144,7 +144,7 @@ def identities_in(paths: Sequence[str | Path]) -> tuple[object, ...]:
         return ()
     from bao_backup.adapters.keys.identities import read_identities
 
-    return tuple(each for path in paths for each in read_identities(Path(path)))
+    return read_identities([Path(path) for path in paths])
 
 
 def bao_of(settings: RunSettings) -> Bao:

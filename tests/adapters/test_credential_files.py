@@ -1,7 +1,6 @@
 """Credentials in one file, and other small files as Windows saves them."""
 
 import json
-import os
 
 import pytest
 from tests.harness.certificates import Authority
@@ -13,6 +12,7 @@ from bao_backup.adapters.system import require_credentials
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
+from bao_backup.pipes import as_pipe
 from bao_backup.wiring import read_trusted_keys
 
 SECRET = "hush/a+b#c="
@@ -94,11 +94,12 @@ def test_an_endpoint_in_the_file_is_not_dropped(read):
     assert open_store(parse_target_url("s3://backups?endpoint=http://127.0.0.1:9"), credentials)
 
 
-def test_a_pipe_is_refused(tmp_path):
-    """Its second reading would be empty."""
-    os.mkfifo(tmp_path / "pipe")
-    with pytest.raises(ConfigurationError, match="no regular file"):
-        require_credentials(str(tmp_path / "pipe"))
+def test_a_pipe_serves_each_reading():
+    """Credentials are read again while they are in use."""
+    with as_pipe(ENV.encode()) as pipe:
+        first, second = (require_credentials(pipe) for _ in range(2))
+    assert first
+    assert second == first
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

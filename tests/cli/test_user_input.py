@@ -22,6 +22,7 @@ SOURCE = Path(bao_backup.__file__).parent
 #: The modules that read something else than a user's text, and what that is.
 OWN = {
     "user_input.py": "the reader",
+    "pipes.py": "the reader's pipes",
     "adapters/audit_trail.py": "the pod's token",
     "adapters/documents.py": "one number of a document that was read",
     "adapters/drill/": "/proc, and the files of a drill's server",

@@ -18,7 +18,8 @@ from bao_backup.core.decoding import LimitError, name_look_alike
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.groups import GROUPS
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
-from bao_backup.user_input import DOCUMENTS, load_json, load_yaml, read_text
+from bao_backup.file_names import shown_name
+from bao_backup.user_input import DOCUMENTS, load_json, load_yaml, read_text, unreadable
 
 ENDINGS = (".yaml", ".yml", ".json")
 #: Stands for the standard input.
@@ -90,13 +91,13 @@ def document_files(path: Path) -> list[Path]:
             found = (p for p in path.iterdir() if p.suffix in ENDINGS and not p.name.startswith("."))
             return sorted(p for p in found if p.is_file())
     except OSError as error:
-        raise ConfigurationError(f"read the folder {path}", error.strerror or "unreadable") from error
+        raise unreadable(path, f"read the folder {path}", error) from error
     if path.is_fifo():
         hint = "name a file or a folder; a single command reads its standard input with --config -"
         raise ConfigurationError(f"read {path}", "it is a pipe, which can be read only once", hint=hint)
     if not path.is_file():
         hint = "correct --config, or write a first document: bao-backup init"
-        raise ConfigurationError(f"read {path}", "there is no such file or folder", hint=hint)
+        raise ConfigurationError(f"read {shown_name(path)}", "there is no such file or folder", hint=hint)
     return [path]
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.credential_files import parse_credentials
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS, find_credentials
-from bao_backup.user_input import read_text
+from bao_backup.user_input import read_text, unreadable
 
 #: mallopt's parameters (malloc.h of glibc).
 M_MMAP_THRESHOLD = -3
@@ -45,18 +45,12 @@ def read_secret_folder(folder: str) -> Mapping[str, str]:
     try:
         names = sorted(KNOWN_CREDENTIALS & {file.name for file in path.iterdir()})
     except OSError as error:
-        raise ConfigurationError(
-            doing,
-            (error.strerror or "unreadable").lower(),
-            hint="create it with a file for each key, as accessKeyId and secretAccessKey",
-        ) from error
+        hint = "create it with a file for each key, as accessKeyId and secretAccessKey"
+        raise unreadable(folder, doing, error, hint=hint) from error
     return {name: read_text(path / name, f"read {name} in {folder}", strict=True) for name in names}
 
 
 def _read_credentials_file(path: Path, doing: str) -> Mapping[str, str]:
-    if not os.path.isfile(path):
-        why = "it is no regular file, and credentials are read again while they are in use"
-        raise ConfigurationError(doing, why, hint="name a file or a folder, or set the variables")
     values = parse_credentials(read_text(path, doing), os.environ.get("AWS_PROFILE", "").strip(), doing)
     # Without keys, the machine's identity would be used silently.
     if not find_credentials(values).keys() - {"region", "caCert"}:

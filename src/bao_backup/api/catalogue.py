@@ -42,6 +42,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.backup import Ports, execute_backup
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
+from bao_backup.file_names import absolute_name
 from bao_backup.flows.barrier.history import History
 from bao_backup.flows.catalog.download import download
 from bao_backup.flows.catalog.find import find_backup, find_readable
@@ -307,7 +308,7 @@ def open_catalogue(
     location = BackupLocation(
         target=parsed,
         credentials=CredentialFiles(
-            folder=str(credentials.absolute()) if isinstance(credentials, Path) else ""
+            folder=absolute_name(credentials) if isinstance(credentials, Path) else ""
         ),
         prefix=cluster_prefix(parsed.path_prefix, namespace or "default", name),
     )

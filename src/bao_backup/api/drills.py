@@ -14,6 +14,7 @@ from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.executor.tasks.drill import DrillOrder
 from bao_backup.executor.tasks.table import DRILL
+from bao_backup.file_names import absolute_name
 from bao_backup.flows.catalog.find import find_readable
 from bao_backup.flows.catalog.source import SnapshotSource, open_source
 from bao_backup.flows.run_context import RunContext
@@ -62,17 +63,20 @@ def drill(
         return DRILL.run(order, context)
 
 
+def _place(file: Path) -> str:
+    """The path for a `KeySource`: never the "-" that asks people."""
+    return str(file.absolute()) if str(file) == "-" else absolute_name(file)
+
+
 def source_of(keys: Keys) -> KeySource:
-    """The paths are made absolute, so that none of them is the "-" that asks people."""
+    """The source of these keys."""
     return KeySource(
-        unseal_keys=(str(keys.unseal_keys.absolute()),) if keys.unseal_keys else (),
+        unseal_keys=(_place(keys.unseal_keys),) if keys.unseal_keys else (),
         static_key=(keys.static_key,) if keys.static_key else (),
         transit=(keys.transit,) if keys.transit else (),
         transit_token=keys.transit_token,
         transit_ca=keys.transit_ca,
         kms=(keys.kms,) if keys.kms else (),
         kms_endpoint=keys.kms_endpoint or None,
-        namespaces=tuple(
-            (path.strip("/"), str(file.absolute())) for path, file in keys.namespace_keys.items()
-        ),
+        namespaces=tuple((path.strip("/"), _place(file)) for path, file in keys.namespace_keys.items()),
     )

@@ -9,6 +9,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
+from bao_backup.file_names import absolute_name
 
 
 @dataclass(frozen=True)
@@ -32,13 +33,13 @@ def access_of(server: Server) -> ServerAccess:
     for address in server.addresses:
         parse_address(address)
     auth = Auth(
-        method=AuthMethod.TOKEN, file="" if server.token_file is None else str(server.token_file.absolute())
+        method=AuthMethod.TOKEN, file="" if server.token_file is None else absolute_name(server.token_file)
     )
-    certificate, key = [str(file.absolute()) for file in server.client_certificate or ()] or ["", ""]
+    certificate, key = [absolute_name(file) for file in server.client_certificate or ()] or ["", ""]
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=server.addresses,
-            ca_file="" if server.ca_file is None else str(server.ca_file.absolute()),
+            ca_file="" if server.ca_file is None else absolute_name(server.ca_file),
             server_name=server.server_name,
             client_cert_file=certificate,
             client_key_file=key,

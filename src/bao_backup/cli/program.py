@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import os
 import sys
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 import click
@@ -16,8 +17,11 @@ from bao_backup.cli.audit import add_audit
 from bao_backup.cli.help import group_options
 from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
+from bao_backup.cli.unquoted import refuse_split_secret
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import withhold_names
+from bao_backup.pipes import reading_once
 from bao_backup.signals import answering_interrupts
 from bao_backup.terminal.output import bound_paths, discard_output, print_error
 
@@ -27,6 +31,8 @@ if TYPE_CHECKING:
 NAME = "bao-backup"
 #: The shell's completion script calls the program with this variable.
 COMPLETE = "_BAO_BACKUP_COMPLETE"
+#: These run for months, and must see secrets that were rotated.
+_MANAGERS = frozenset({"serve", "operator"})
 
 #: Task -> command -> its module, and its line in the help. Everyday ones come first.
 TASKS = {
@@ -123,7 +129,7 @@ class Commands(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         try:
-            return super().resolve_command(ctx, args)
+            name, command, words = super().resolve_command(ctx, args)
         except click.UsageError as error:
             from difflib import get_close_matches
 
@@ -131,6 +137,9 @@ class Commands(click.Group):
             if near:
                 raise click.UsageError(f"{error.message} Did you mean {near[0]}?", ctx) from error
             raise
+        if command is not None and not ctx.resilient_parsing:
+            refuse_split_secret(command, words)
+        return name, command, words
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature
         width = max(map(len, COMMANDS))
@@ -204,6 +213,7 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
         discard_output()
         return 0
     except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
+        withhold_names(error)
         return print_error(as_our_error(error), verbose=verbose)
 
 
@@ -235,7 +245,11 @@ def _dispatch(arguments: list[str], invocation: Invocation) -> int:
         sys.stdout.reconfigure(errors="backslashreplace")
     HAND_OVER.set(in_context)
     try:
-        with answering_interrupts(), program.make_context(NAME, arguments, obj=invocation) as context:
+        with (
+            nullcontext() if _MANAGERS.intersection(arguments[:1]) else reading_once(),
+            answering_interrupts(),
+            program.make_context(NAME, arguments, obj=invocation) as context,
+        ):
             code = program.invoke(context)
     except click.exceptions.Exit as end:
         code = end.exit_code

@@ -13,6 +13,11 @@ def count_in_words(count: int, one: str) -> str:
     return f"{count} {one}" if count == 1 else f"{count} {one}s"
 
 
+def short_recipient(recipient: str) -> str:
+    """The recipient for a message. An RSA key is long, and its end tells it from others."""
+    return recipient if len(recipient) < 100 else f"{recipient[:8]}...{recipient[-24:]}"
+
+
 def size_in_words(size: float) -> str:
     """A size in binary units: 1536 is "1.5 KiB". From 100 of a unit on, there is no fraction."""
     amount, index = float(size), 0

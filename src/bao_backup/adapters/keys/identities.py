@@ -1,55 +1,159 @@
-"""Reads the private keys that decrypt backups: files of `age-keygen`, and SSH keys."""
+"""Reads the private keys that decrypt backups: files of `age-keygen`, and SSH keys in each form."""
 
 from __future__ import annotations
 
 import os
+import re
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 import pyrage
 
 from bao_backup.core.errors.keys import IdentityError
+from bao_backup.ports.identity import Identity
 from bao_backup.user_input import read_text
 
 _FORMS = "give a file of age-keygen, or a private SSH key of the type ed25519 or rsa"
-_LOCKED = "give it without its passphrase, through a pipe: --identity <(age --decrypt FILE)"
+_USE_AGE = "use download --unverified, and decrypt that file with age itself: age --decrypt --identity FILE"
+_UNLOCK_AGE = "let age decrypt it into a pipe: --identity <(age --decrypt FILE)"
+_UNLOCK_SSH = f"remove the passphrase from a copy with ssh-keygen -p -N '' -f COPY; or {_USE_AGE}"
+_FROM_PUTTY = "convert it: puttygen FILE -O private-openssh -o NEW"
+#: A block of PEM, also one that is cut off, or else a line that is no comment.
+_ENTRY = re.compile(
+    r"^-----BEGIN (?P<label>[A-Z0-9 ]+)-----(?s:(?P<body>.*?))(?:-----END (?P=label)-----|(?=-----BEGIN )|\Z)"
+    r"|^[^#\n].*",
+    re.MULTILINE,
+)
+#: The problems that an error names. A wrong file has one in each line.
+_MAX_PROBLEMS = 3
 
 
-def read_identities(path: Path) -> list[object]:
-    """The identities in a file, or in the files of a Secret's folder. No error holds any of their text."""
-    doing = f"read the identity {path}"
-    if str(path).upper().startswith("AGE-SECRET-KEY-"):
-        raise IdentityError("read the identity", "a key was given in place of its file", hint=_FORMS)
-    if os.path.isdir(path):
-        found = [
-            each for file in sorted(path.glob("[!.]*")) if file.is_file() for each in read_identities(file)
-        ]
-    else:
-        found = _parse(read_text(path, doing).strip(), doing)
-    if not found:
-        raise IdentityError(doing, "it holds no private key", hint=_FORMS)
-    return found
+class _Unusable(NamedTuple):
+    """An entry that gives no key."""
+
+    what: str
+    hint: str = _FORMS
 
 
-def _parse(text: str, doing: str) -> list[object]:
-    if text.startswith(("age-encryption.org/", "-----BEGIN AGE ENCRYPTED")):
-        raise IdentityError(doing, "it is encrypted itself", hint=_LOCKED)
-    if text.startswith("-----BEGIN"):
+def read_identities(paths: Sequence[Path]) -> tuple[Identity, ...]:
+    """The identities in these files, and in the files of Secrets' folders. No error holds any of their text.
+
+    Entries that cannot be used are passed over, and named in `Identity.problems`. Raises ConfigurationError
+    for a file that cannot be read, and IdentityError if no key at all can be used.
+    """
+    identities = []
+    for number, path in enumerate(paths, 1):
+        which = f"identity {number} of {len(paths)}," if len(paths) > 1 else "the identity"
+        for file in _files_of(path):
+            text = read_text(file, f"read {which} {file}", hint="check --identity, or the Secret")
+            identities.append(_parse(str(file), text))
+    if not any(identity.keys for identity in identities):
+        first = identities[0]
+        raise IdentityError(f"read the identity {first.name}", "; ".join(first.problems), hint=first.hint)
+    return tuple(identities)
+
+
+def _files_of(path: Path) -> list[Path]:
+    if not os.path.isdir(path):
+        return [path]
+    files = [file for file in sorted(path.glob("[!.]*")) if file.is_file()]
+    if not files:
+        raise IdentityError(f"read the identity {path}", "it holds no private key", hint=_FORMS)
+    return files
+
+
+def _parse(name: str, text: str) -> Identity:
+    # A key that was pasted into YAML or a mail is indented.
+    text = "\n".join(line.strip() for line in text.split("\n"))
+    keys, unusable = [], []
+    for place, entry in _entries(text):
+        if isinstance(entry, _Unusable):
+            unusable.append((f"{place} is {entry.what}", entry.hint))
+        else:
+            keys.append(entry)
+    if not keys and not unusable:
+        unusable.append(("it holds no private key", _FORMS))
+    unusable.sort(key=lambda problem: problem[1] == _FORMS)  # real keys first
+    problems = tuple(problem for problem, _ in unusable[:_MAX_PROBLEMS])
+    return Identity(name, tuple(keys), problems, unusable[0][1] if unusable else "")
+
+
+def _entries(text: str) -> Iterator[tuple[str, object]]:
+    """Yield the place of each entry, and its key or an `_Unusable`."""
+    if text.lstrip().startswith("age-encryption.org/"):
+        yield "it", _parse_pem("AGE ENCRYPTED FILE", "")
+        return
+    if text.lstrip().startswith("PuTTY-User-Key-File-"):
+        yield "it", _Unusable("a key of PuTTY, which is not supported", _FROM_PUTTY)
+        return
+    line, position = 1, 0
+    for entry in _ENTRY.finditer(text):
+        line, position = line + text.count("\n", position, entry.start()), entry.start()
+        label = entry["label"]
+        yield f"line {line}", _parse_pem(label, entry["body"]) if label else _parse_line(entry[0])
+
+
+def _parse_line(line: str) -> object:
+    if line.startswith("AGE-PLUGIN-"):
+        return _Unusable("a key for a plugin of age, which is not supported", _USE_AGE)
+    if line.startswith("AGE-SECRET-KEY-PQ-"):
+        return _Unusable("a post-quantum key, which is not supported", _USE_AGE)
+    if line.startswith(("age1", "ssh-", "---- BEGIN SSH2 PUBLIC")):
+        return _Unusable("a public key")
+    try:
+        return pyrage.x25519.Identity.from_str(line)
+    except pyrage.IdentityError:
+        if line.startswith("AGE-SECRET-KEY-1"):
+            return _Unusable("no private key: it is cut off, or has a wrong character", "copy it again")
+        return _Unusable("no private key")
+
+
+def _parse_pem(label: str, body: str) -> object:
+    if label == "AGE ENCRYPTED FILE":
+        return _Unusable("encrypted itself, and a key with a passphrase is not supported", _UNLOCK_AGE)
+    if not label.endswith("PRIVATE KEY"):
+        return _Unusable("a public key" if label.endswith("PUBLIC KEY") else "no private key")
+    # Some CI systems turn the line ends of a variable into spaces, or into the two characters \n.
+    lines = body.strip().splitlines() if "Proc-Type:" in body else body.replace("\\n", " ").split()
+    pem = "\n".join([f"-----BEGIN {label}-----", *lines, f"-----END {label}-----", ""])
+    return _parse_ssh_key(pem.encode(errors="replace"), is_openssh=label.startswith("OPENSSH"))
+
+
+def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
+    """The key in OpenSSH's format, PKCS #1 or PKCS #8. age reads all three, and the library does not."""
+    locked = _Unusable("an SSH key with a passphrase, which is not supported", _UNLOCK_SSH)
+    unusable = _Unusable("no SSH key that age can use: it is incomplete, or of another type")
+    if not is_openssh:
+        from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - most keys are not in PEM
+        from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
+        from cryptography.hazmat.primitives.asymmetric import ed25519, rsa  # noqa: PLC0415
+
         try:
-            return [pyrage.ssh.Identity.from_buffer(f"{text}\n".encode())]
-        except pyrage.IdentityError as error:
-            if "decrypted first" in str(error):
-                hint = "remove it from a copy with ssh-keygen -p, or decrypt the backup with age itself"
-                raise IdentityError(doing, "the SSH key has a passphrase", hint=hint) from None
-            raise IdentityError(doing, "it is no SSH key that age can use", hint=_FORMS) from None
-    found: list[object] = []
-    for number, line in enumerate(map(str.strip, text.splitlines()), 1):
-        if line.startswith("AGE-PLUGIN-"):
-            hint = "use download --unverified, and decrypt that file with age itself"
-            raise IdentityError(doing, "it needs a plugin of age", hint=hint)
-        try:
-            if line and not line.startswith("#"):
-                found.append(pyrage.x25519.Identity.from_str(line))
-        except pyrage.IdentityError:
-            what = "a public key" if line.startswith(("age1", "ssh-")) else "no private key"
-            raise IdentityError(doing, f"line {number} is {what}", hint=_FORMS) from None
-    return found
+            key = serialization.load_pem_private_key(pem, password=None)
+        except TypeError:  # its error for a missing password
+            return locked
+        except (ValueError, UnsupportedAlgorithm):
+            return unusable
+        if not isinstance(key, ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey):
+            return unusable
+        pem = key.private_bytes(
+            serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
+        )
+    try:
+        return pyrage.ssh.Identity.from_buffer(_with_lines_of_openssh(pem))
+    except pyrage.IdentityError as error:
+        return locked if "decrypted first" in str(error) or _is_encrypted(pem) else unusable
+
+
+def _with_lines_of_openssh(pem: bytes) -> bytes:
+    """The block with 70 characters in each line, as the library demands."""
+    first, *lines, last = pem.splitlines()
+    return b"\n".join([first, *re.findall(rb".{1,70}", b"".join(lines)), last, b""])
+
+
+def _is_encrypted(pem: bytes) -> bool:
+    """Whether a key in OpenSSH's format names a cipher. The library does not know all of them."""
+    body = b"".join(pem.splitlines()[1:])
+    # In base64: "openssh-key-v1", and then the cipher "none".
+    return body.startswith(b"b3BlbnNzaC1rZXktdjEA") and not body[20:].startswith(b"AAAABG5vbmU")

@@ -61,7 +61,7 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
             raise KeyServiceError(
                 doing, "its region is unknown", hint="set AWS_REGION, or give its ARN"
             ) from None
-        except errors.BotoCoreError as error:
+        except (errors.BotoCoreError, OSError) as error:  # the text of OSError has a variable's value
             raise KeyServiceError(doing, f"it cannot be asked ({type(error).__name__})") from None
         return key
 
@@ -138,7 +138,7 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
             if error.status_code in _AZURE_WRONG_KEY:
                 return None
             raise KeyServiceError(doing, f"it answers {error.status_code}") from None
-        except (errors.AzureError, ValueError) as error:
+        except (errors.AzureError, OSError, ValueError) as error:
             raise KeyServiceError(doing, f"it cannot be asked ({type(error).__name__})") from None
         return key
 

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import tempfile
 from base64 import b64encode
 from collections.abc import Sequence
-from pathlib import Path
 
 import pyrage
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import shown_name
 
 _AGE = "age1"
 _DOING = "encrypt the new unseal keys"
@@ -42,9 +43,9 @@ def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
 
 def _encrypt_by_pgp(recipient: str, text: bytes) -> bytes:
     """Encrypt with gpg. The text goes through a pipe, never through a file or an argument."""
-    if not Path(recipient).is_file():
+    if not os.path.isfile(recipient):
         hint = "name a file with a PGP public key, or an age recipient, which begins with age1"
-        raise ConfigurationError(_DOING, f"there is no file {recipient[:80]}", hint=hint)
+        raise ConfigurationError(_DOING, f"there is no file {shown_name(recipient)}", hint=hint)
     with tempfile.TemporaryDirectory() as home:
         options = ["--batch", "--quiet", "--no-options", "--homedir", home, "--trust-model", "always"]
         command = ["gpg", *options, "--recipient-file", recipient, "--encrypt"]

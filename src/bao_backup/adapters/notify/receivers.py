@@ -34,7 +34,7 @@ from bao_backup.core.notify.receivers import (
 )
 from bao_backup.core.notify.summary import PERIODS
 from bao_backup.ports.notifier import Notifier
-from bao_backup.user_input import LIST, read_text
+from bao_backup.user_input import LIST, read_text, unreadable
 
 #: How long one attempt may take, in seconds.
 TIMEOUT = 10.0
@@ -163,8 +163,7 @@ class Receivers:
     def _read_path(self) -> list[str]:
         # Receivers that vanish may have been on a disk that failed, and must hear of that.
         path, optional = self._path, self._optional and not parse_receivers(self._of_path)
-        shown = "--notify-file" if ":/" in str(path) else path  # somebody gave it a URL
-        doing, hint = f"read the receivers in {shown}", "check the file, or the Secret"
+        doing, hint = f"read the receivers in {path}", "check --notify-file, or the Secret"
         text_of = partial(read_text, doing=doing, limit=LIST, hint=hint)
         if path is None:
             return []
@@ -180,12 +179,12 @@ class Receivers:
         try:
             lines = self._disk.within(FILE_SECONDS, read)
         except OSError as error:
-            why = (error.strerror or "failed").lower()
-        else:
-            if optional or parse_receivers(lines):
-                return lines
-            why = "there is none"
-        raise ConfigurationError(doing, why, hint=hint)
+            if isinstance(error, TimeoutError):  # whether the name exists cannot be asked either
+                raise ConfigurationError(doing, str(error.strerror), hint=hint) from None
+            raise unreadable(path, doing, error, hint=hint) from None
+        if optional or parse_receivers(lines):
+            return lines
+        raise ConfigurationError(doing, "there is none", hint=hint)
 
 
 @dataclass

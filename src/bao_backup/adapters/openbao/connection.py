@@ -8,7 +8,7 @@ import socket
 import ssl
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from bao_backup.net.client import AnswerTooLargeError
 from bao_backup.net.proxy import SERVER_VARIABLES, Proxy, ProxyError
 from bao_backup.net.timed_response import TimedResponse
 from bao_backup.net.tls import with_our_rules
+from bao_backup.pipes import as_pipe
 from bao_backup.user_input import LIST, read_bytes, read_text
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.
@@ -227,15 +228,18 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
     certificate, key = settings.client_certificate
     if not certificate:
         return context
+    files = {"client certificate": certificate, "client key": key or certificate}
+    contents = {file: read_bytes(file, f"read the {what} {file}") for what, file in files.items()}
     doing = f"read the client certificate {certificate} and its key {key}"
-    for file in (Path(certificate), Path(key or certificate)):
-        if (
-            os.path.exists(file) and not file.is_fifo()
-        ):  # OpenSSL has no limit, and a pipe can be read only once
-            read_bytes(file, doing)
     try:
-        # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
-        context.load_cert_chain(certificate, key, password="")
+        with ExitStack() as pipes:
+            # OpenSSL takes only names, and the reader has emptied a pipe.
+            certificate, key = (
+                file if os.path.isfile(file) else pipes.enter_context(as_pipe(contents[file]))
+                for file in files.values()
+            )
+            # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
+            context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
         why = "expected a PEM certificate, and its key without a password, as ASCII text"
         if error.reason == "KEY_VALUES_MISMATCH":
@@ -253,7 +257,7 @@ def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
     """
     doing = f"read the CA file {ca_file}"
     try:
-        context = _trust_files(Path(ca_file), doing) if ca_file else ssl.create_default_context()
+        context = _trust_files(ca_file, doing) if ca_file else ssl.create_default_context()
     except ssl.SSLError as error:
         raise ConfigurationError(doing, "it holds no PEM certificate") from error
     except OSError as error:
@@ -261,9 +265,10 @@ def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
     return with_our_rules(context, unverified=unverified)
 
 
-def _trust_files(path: Path, doing: str) -> ssl.SSLContext:
-    """`path` is a file, a pipe, or a folder as BAO_CAPATH names one."""
-    files = sorted(file for file in path.iterdir() if file.is_file()) if path.is_dir() else [path]
+def _trust_files(name: str, doing: str) -> ssl.SSLContext:
+    """`name` is a file, a pipe, or a folder as BAO_CAPATH names one."""
+    path = Path(name)
+    files = sorted(file for file in path.iterdir() if file.is_file()) if os.path.isdir(path) else [name]
     texts = [read_text(file, doing, limit=LIST).encode("ascii", "ignore").decode() for file in files]
     if path.is_file():
         with suppress(ssl.SSLError):  # OpenSSL reads more kinds of PEM from a file, but no UTF-16

@@ -15,6 +15,7 @@ from bao_backup.adapters.openbao.refusals import read_refusal
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
+from bao_backup.pipes import once
 from bao_backup.user_input import read_text
 
 #: The prefixes of tokens. A secret id with such a prefix is still wrapped.
@@ -52,7 +53,7 @@ def read_token(server: ServerAccess) -> LoginToken:
     Raises LoginError naming the file, the variable or the program.
     """
     if server.token_helper:
-        value = _ask_helper(server)
+        value = once(server.token_helper, lambda: _ask_helper(server).encode()).decode()
     elif server.token_variable:
         value = os.environ.get(server.token_variable, "").strip() or _no_variable(server)
     else:

@@ -109,7 +109,7 @@ def check_command(
     """Test whether backups of a cluster will work from here: server, login, store, permissions and clocks.
 
     The check starts a snapshot and discards it. It writes two small objects beside the backups, and deletes
-    them again. With --identity, it proves that the identity decrypts the target's backups.
+    them again. With --identity, it tries each identity, and names the recipients that none belongs to.
     """
     if manager is not None and _means_kubernetes(source):
         if source.target_name:

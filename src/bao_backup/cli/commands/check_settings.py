@@ -51,7 +51,21 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         run=with_trusted_keys(settings, source),
         leader_wait=leader_wait,
     )
-    return prepared._replace(order=replace(prepared.order, schedule=schedule, suspended=suspended))
+    others = _other_recipients(source)
+    order = replace(prepared.order, schedule=schedule, suspended=suspended, other_recipients=others)
+    return prepared._replace(order=order)
+
+
+def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
+    """The recipients of the document's other targets: one command line has the identities for all of them."""
+    if source.config is None or not source.identity_files:
+        return {}
+    with open_document(source.config, source.cluster) as document:
+        backup = document.spec.backup
+    if backup is None:
+        return {}
+    names = (name for name in backup.target_names if name != (source.target_name or PRIMARY))
+    return {name: backup.at(name).target.recipients for name in names}
 
 
 def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: float) -> PreparedCheck:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 import signal
 import ssl
 import threading
@@ -13,6 +14,7 @@ import click
 from bao_backup.adapters.devserver import serve_development
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import shown_name
 from bao_backup.terminal.output import write_out
 
 EPILOG = """\b
@@ -45,10 +47,10 @@ Examples:
     default=0,
     help="Send snapshots at this rate, in bytes per second; 0: no limit.",
 )
-@click.option("--certificate", type=click.Path(path_type=Path, exists=True), help="Serve TLS with this PEM.")
+@click.option("--certificate", type=click.Path(path_type=Path), help="Serve TLS with this PEM.")
 @click.option(
     "--key",
-    type=click.Path(path_type=Path, exists=True),
+    type=click.Path(path_type=Path),
     help="The certificate's key, if in another PEM file.",
 )
 @verbose_option
@@ -62,6 +64,10 @@ def dev_server_command(
     """
     if key is not None and certificate is None:
         raise ConfigurationError("serve TLS", "--key needs --certificate", hint="give --certificate, too")
+    for file in filter(None, (certificate, key)):
+        if not os.path.exists(file):
+            why = f"{shown_name(file)} does not exist"
+            raise ConfigurationError("serve TLS", why, hint="check --certificate and --key")
     stop = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop.set())

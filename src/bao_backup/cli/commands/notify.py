@@ -12,6 +12,7 @@ from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import SECRET
+from bao_backup.file_names import shown_name
 from bao_backup.terminal.output import output_option, print_error, print_json, print_table
 
 EPILOG = """\b
@@ -53,7 +54,8 @@ def trial_command(
     if not receivers:
         hint = "give --notify, --notify-file or --config"
         if folder is not None:
-            hint = f"write a URL into a file in {Path(folder, SECRET)}, or give --notify or --notify-file"
+            secret = shown_name(Path(folder, SECRET))
+            hint = f"write a URL into a file in {secret}, or give --notify or --notify-file"
         raise ConfigurationError("send a trial message", "there is no receiver", hint=hint)
     if set(names) - receivers.keys():
         why = f"expected names among {', '.join(receivers)}"

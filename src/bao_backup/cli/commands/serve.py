@@ -16,6 +16,7 @@ from bao_backup.cli.selection.cluster import secrets_beside, secrets_option
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.file_names import absolute_name, shown_name
 from bao_backup.managers.embedded import LocalManager, figures_of
 from bao_backup.managers.folders import check_folders
 from bao_backup.managers.http import is_loopback, serving_web
@@ -107,7 +108,9 @@ def serve_command(  # noqa: PLR0913 - one for each option
         from bao_backup.managers.page import StatusPage, stored_events
 
         paths = {"--config": config, "--secrets": secrets, "--state": state}
-        options = [word for name, path in paths.items() if path for word in (name, str(path.absolute()))]
+        options = [
+            word for name, path in paths.items() if path for word in (name, shown_name(absolute_name(path)))
+        ]
         events = partial(stored_events, state / DATABASE)
         status_page = StatusPage(manager.health.fleet, events, options, any_host=bool(page))
     notifications = Notifications(

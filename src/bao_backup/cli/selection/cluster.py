@@ -23,6 +23,7 @@ from bao_backup.core.run.environment import from_environment
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.file_names import absolute_name
 from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
@@ -347,9 +348,9 @@ def _choose(cluster: str | None, names: list[str], config: Path) -> str:
 def secrets_beside(config: Path, secrets: Path | None) -> str:
     """The folder of Secrets: --secrets, or else `secrets` beside the configuration."""
     if secrets is not None:
-        return str(secrets.absolute())
-    folder = config if config.is_dir() else config.parent
-    return str((folder / "secrets").absolute())
+        return absolute_name(secrets)
+    folder = config if os.path.isdir(config) else config.parent
+    return str(Path(absolute_name(folder), "secrets"))
 
 
 def _name_of(content: dict[str, Any]) -> str:

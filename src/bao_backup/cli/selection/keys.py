@@ -11,6 +11,7 @@ import click
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.keys.source import KeySource as KeySource  # noqa: PLC0414
+from bao_backup.file_names import may_be_secret, shown_name
 
 
 def _split_namespace(given: str) -> tuple[str, str]:
@@ -19,6 +20,10 @@ def _split_namespace(given: str) -> tuple[str, str]:
     if not path or not keys:
         why = "--namespace-keys is not NAMESPACE=FILE"
         raise ConfigurationError("find the keys of the backup", why, hint="write it as team/a=keys.txt")
+    if keys != "-" and may_be_secret(keys):
+        # A key in base64 ends in "=", so what stands before that may be a secret, too.
+        why, hint = f"there is no file {shown_name(keys)}", "write --namespace-keys as team/a=keys.txt"
+        raise ConfigurationError("read the unseal keys of a namespace", why, hint=hint)
     return path, keys
 
 

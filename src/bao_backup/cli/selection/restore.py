@@ -33,6 +33,7 @@ from bao_backup.core.run.tasks import document_at
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
+from bao_backup.file_names import absolute_name
 from bao_backup.wiring import read_trusted_keys
 
 DOING = "restore a backup"
@@ -213,11 +214,11 @@ def _changed(document: OpenBaoCluster, choice: RestoreChoice) -> OpenBaoCluster:
     """Replace the document's servers and login by those of the options."""
     given = ConnectionSpec(
         addresses=choice.to,
-        ca_file=str(choice.ca_file.absolute()) if choice.ca_file is not None else "",
+        ca_file=absolute_name(choice.ca_file) if choice.ca_file is not None else "",
         server_name=choice.server_name,
         allow_insecure=choice.allow_insecure,
     )
-    return server_with(document, given, str(choice.token_file.absolute()) if choice.token_file else "")
+    return server_with(document, given, absolute_name(choice.token_file) if choice.token_file else "")
 
 
 def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:
@@ -261,12 +262,12 @@ def _without_document(source: ClusterSelection, choice: RestoreChoice) -> Restor
 
 
 def _bao(choice: RestoreChoice) -> ServerAccess:
-    token = str(choice.token_file.absolute()) if choice.token_file is not None else ""
+    token = absolute_name(choice.token_file) if choice.token_file is not None else ""
     certificate, key = client_certificate(os.environ)
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=choice.to,
-            ca_file=str(choice.ca_file.absolute()) if choice.ca_file is not None else "",
+            ca_file=absolute_name(choice.ca_file) if choice.ca_file is not None else "",
             client_cert_file=certificate,
             client_key_file=key,
             server_name=choice.server_name,

@@ -20,6 +20,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import BROWSING, parse_address
+from bao_backup.file_names import absolute_name, shown_name
 
 #: The file in which `bao login` and `vault login` store their token.
 TOKEN_FILE = ".vault-token"  # noqa: S105 - the name of a file
@@ -120,7 +121,7 @@ def select_connection(options: ServerOptions, environment: Mapping[str, str]) ->
 
 
 def _absolute(path: Path | str) -> str:
-    return str(Path(path).absolute()) if path else ""
+    return absolute_name(path) if path else ""
 
 
 def require_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
@@ -174,13 +175,17 @@ def select_server(
     named, ca_variable = variables.named, "CACERT" if variables.get("CACERT") else "CAPATH"
     sources = (
         ("address", " ".join(connection.addresses), "--address" if options.addresses else named("ADDR")),
-        ("ca", connection.ca_file, "--ca-file" if options.ca_file is not None else named(ca_variable)),
+        (
+            "ca",
+            shown_name(connection.ca_file),
+            "--ca-file" if options.ca_file is not None else named(ca_variable),
+        ),
         (
             "server name",
             connection.server_name,
             "--server-name" if options.server_name else named("TLS_SERVER_NAME"),
         ),
-        ("client certificate", connection.client_cert_file, named("CLIENT_CERT")),
+        ("client certificate", shown_name(connection.client_cert_file), named("CLIENT_CERT")),
         ("accepted certificates", "any" if skip_verify else "", named(_SKIP_VERIFY)),
         ("token", "(not shown)", settings.login_source),
     )

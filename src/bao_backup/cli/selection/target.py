@@ -36,6 +36,7 @@ from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.file_names import absolute_name
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_other
 from bao_backup.flows.run_context import RunContext
@@ -231,7 +232,7 @@ def open_target(source: ClusterSelection) -> OpenTarget:
     if source.target is None:
         return _opened(_settings_of_target(source))
     target = parse_target_url(source.target).encrypting_to(source.recipients)
-    folder = "" if source.credentials is None else str(source.credentials.absolute())
+    folder = "" if source.credentials is None else absolute_name(source.credentials)
     credentials = read_secret_folder(folder) if folder else os.environ
     if folder and target.provider.facts.remote and not find_credentials(credentials):
         # The environment's credentials may belong to another store, so do not fall back to them.

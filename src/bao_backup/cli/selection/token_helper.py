@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import may_be_secret
 from bao_backup.user_input import read_text
 
 #: Where the file is by default, below the home directory: OpenBao's, then Vault's.
@@ -36,6 +37,8 @@ def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, 
 def _read_helper(file: Path) -> str:
     """The helper that the file names. Empty without one: other tools have files of the same name."""
     doing = f"read the token helper from {file}"
+    if may_be_secret(file):
+        return ""  # it may even be too long to look for
     if not file.is_file():
         return ""
     found = _SETTING.search(_COMMENT.sub("", read_text(file, doing)))

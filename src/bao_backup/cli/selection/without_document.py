@@ -12,6 +12,7 @@ from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.file_names import absolute_name
 from bao_backup.terminal.output import print_message
 
 #: The cluster of `backup` and `check` with --target, if --cluster is not given. The target may be empty yet.
@@ -34,7 +35,7 @@ def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunS
         why = "no server is named"
         raise ConfigurationError("back up a server", why, hint="set BAO_ADDR, or give --address URL")
     namespace, name = cluster_of_target(source)
-    folder = "" if source.credentials is None else str(source.credentials.absolute())
+    folder = "" if source.credentials is None else absolute_name(source.credentials)
     return RunSettings(
         namespace=namespace,
         name=name,

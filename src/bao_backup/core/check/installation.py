@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from bao_backup.core.admission.allowlist import Allowlist
 from bao_backup.core.admission.violations import cluster_violations
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.check.identities import drill_without_identity
 from bao_backup.core.check.report import CheckLine, failed, passed, skipped, warned
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.reconcile.backup.document_status import CONDITION
@@ -110,6 +111,9 @@ def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlis
     if not is_managed and (violations := cluster_violations(document, defaults)):
         words = f"{name}: {describe_problems(violations)}"
         yield warned("allowed", words, "remove the field, or name its value in the chart's value `allowed`")
+    backup = document.spec.backup
+    if backup.drills and backup.target.recipients and not backup.drills.identity_secret:
+        yield drill_without_identity(name)
     if document.warnings:
         yield warned("mistake", f"{name}: {describe_problems(document.warnings)}", "correct the document")
     if document.ignored:

@@ -7,9 +7,8 @@ import re
 from pathlib import Path
 
 from bao_backup.core.barrier.key_texts import decode_key_text
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import KeysUnusableError
-from bao_backup.user_input import read_bytes
+from bao_backup.user_input import read_bytes, unreadable
 
 
 def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
@@ -21,7 +20,7 @@ def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
     if path is None:
         return read_bytes(None, f"read the {what} from the standard input")
     if not os.path.exists(path) and any(decode_key_text(word) for word in re.split(r"[,\s]", str(path))):
-        # The error of a missing file would show its name.
+        # The reader withholds any name that may be a secret. Of a key, more can be said.
         why = "a key stands in the place of the file's name"
         hint = "name a file, or - to be asked; remove the key from your shell's history"
         raise KeysUnusableError(f"read the {what}", why, hint=hint)
@@ -31,6 +30,5 @@ def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
         # A mounted Secret has each file again, in a hidden folder.
         files = sorted(file for file in path.iterdir() if not file.name.startswith(".") and file.is_file())
     except OSError as error:
-        why = (error.strerror or "unreadable").lower()
-        raise ConfigurationError(f"read the {what} in {path}", why) from error
+        raise unreadable(path, f"read the {what} in {path}", error) from error
     return {file.name: read_bytes(file, f"read the {what} in {file}") for file in files}

@@ -6,6 +6,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
+from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -27,6 +28,7 @@ from bao_backup.wiring import (
     connect,
     expiries_of_location,
     expiry_of_signing_key,
+    identities_in,
     login_of_location,
     run_keys_of,
     store_of_location,
@@ -52,6 +54,8 @@ class PreparedCheck(NamedTuple):
     trusted: Sequence[PublicKey] = ()
     #: Private keys that must decrypt the target's backups.
     identities: tuple[object, ...] = ()
+    #: The folder with the identities of the drills. Empty: they have none.
+    drill_identities: str = ""
 
     def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """The flow of the check. Nothing is sent yet.
@@ -69,6 +73,9 @@ class PreparedCheck(NamedTuple):
             trusted=self.trusted,
             open_copies=None if copies is None else lambda: store_of_location(copies, environment),
             try_isolation=_try_isolation if self.drills else None,
+            drill_identities=partial(identities_in, [self.drill_identities])
+            if self.drill_identities
+            else None,
         )
 
 
@@ -107,7 +114,11 @@ def prepare_check(
         expiries=expiries,
         recipients=target.recipients,
     )
-    return PreparedCheck(order, location, bao, run.copies if run else None, bool(run and run.drills), trusted)
+    if run is None:
+        return PreparedCheck(order, location, bao)
+    return PreparedCheck(
+        order, location, bao, run.copies, bool(run.drills), trusted, drill_identities=run.identity_folder
+    )
 
 
 class Checked(NamedTuple):

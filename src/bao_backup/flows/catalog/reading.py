@@ -25,6 +25,7 @@ from bao_backup.core.errors.verification import (
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, ArchiveReader
 from bao_backup.core.snapshot.wrapping import HEAD_SIZE, find_wrapping, unpack_command, unpacked_name
+from bao_backup.core.text import short_recipient
 from bao_backup.flows.catalog.damage import record_damage
 from bao_backup.flows.catalog.read import (
     compare,
@@ -35,7 +36,7 @@ from bao_backup.flows.catalog.read import (
     stored_chunks,
 )
 from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.transfer.age import Tally, decrypt
+from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt, none_fits
 
 _OF_STORES = "do not restore from it; take another backup, and find out who else writes to the store"
 _OF_FILES = "do not restore from it; use a complete file from bao-backup download or from the server"
@@ -146,10 +147,9 @@ def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, piece: int) -
 
 def _no_identity(source: SnapshotSource, why: str) -> IdentityError:
     recipients = source.receipt.recipients if source.receipt else ()
-    # An RSA key has some hundred characters, and its end tells it from others.
-    names = ", ".join(each if len(each) < 100 else f"{each[:8]}...{each[-24:]}" for each in recipients)
+    names = ", ".join(map(short_recipient, recipients))
     whom = f"; its recipients are {names}" if names else ""
-    return IdentityError(f"read {source.name}", f"not checked: {why}{whom}")
+    return none_fits(f"read {source.name}", f"not checked: {why}{whom}", source.context.identities)
 
 
 def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackupError) -> BaoBackupError:
@@ -246,6 +246,8 @@ def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupErr
     """The error for data that is no plain snapshot of OpenBao or Vault. None if it begins as one."""
     doing = f"read {source.name}"
     head = read_small(source.store, source.stored.key, HEAD_SIZE)[:HEAD_SIZE]
+    if head.startswith(AGE_MAGIC) and source.stored.key.endswith(".snap.age"):
+        return _no_identity(source, "it is encrypted, and no identity is given")
     layers, consul, unrelated = find_wrapping(head)
     if consul:
         hint = "restore it with consul snapshot restore; bao-backup reads Raft snapshots of OpenBao and Vault"
@@ -256,6 +258,8 @@ def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupErr
             file = file.rpartition("/")[2]
             fetch = f"{source.command('download', '--unverified', source.stored.key, f'./{file}')} && "
         why = f"not checked: another program packed it ({', then '.join(each.name for each in layers)})"
+        if head.startswith(AGE_MAGIC):
+            why += ", and no --identity is given"
         hint = f"unpack it, then use {unpacked_name(file)}: {fetch}{unpack_command(layers, file)}"
         return SnapshotPackedError(doing, why, hint=hint)
     if unrelated or not GZIP_MAGIC.startswith(head[: len(GZIP_MAGIC)]):

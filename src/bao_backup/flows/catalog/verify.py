@@ -34,7 +34,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.attestations import record_reading
 from bao_backup.flows.catalog.damage import WRONG_BYTES, clear_damage, still_bad
-from bao_backup.flows.catalog.read import compare, read_back, read_receipt
+from bao_backup.flows.catalog.read import compare, needs_identity, read_back, read_receipt
 from bao_backup.flows.catalog.reading import check_backup
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
 from bao_backup.flows.run_context import RunContext
@@ -64,6 +64,8 @@ class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The reason of a failure. For a good backup, why the result could not be written.
     message: str = ""
     exit_code: int = 0
+    #: Whether an encrypted backup was decrypted, and not only compared with its receipt. None: it is plain.
+    decrypted: bool | None = None
 
 
 def verdicts_of(
@@ -134,6 +136,7 @@ class VerifyFlow:
                 size=contents.size,
                 sha256=contents.sha256,
                 message=note,
+                decrypted=needs_identity(store, key, self._context.identities) or None,
             )
         if contents is not None and receipt is None:
             source = replace(source, receipt=self._adopt(head, contents))
@@ -148,6 +151,7 @@ class VerifyFlow:
             size=source.receipt.size,
             sha256=source.receipt.sha256,
             message=self._record(head, source.receipt.sha256, decrypted=decrypted),
+            decrypted=decrypted if is_encrypted(key) else None,
         )
 
     def _record(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:

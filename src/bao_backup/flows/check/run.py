@@ -5,9 +5,11 @@ It stores no snapshot, and removes its probes and its token.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.check.identities import drill_without_identity
 from bao_backup.core.check.report import (
     CheckLine,
     CheckReport,
@@ -25,7 +27,8 @@ from bao_backup.core.schedule.expiry import Expiry, earliest_first
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.unmanaged import find_unmanaged
-from bao_backup.flows.check.encryption import judge_identities, judge_recipients
+from bao_backup.flows.check.encryption import judge_recipients
+from bao_backup.flows.check.identities import try_drill_identities, try_identities
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.check.server import ServerCheck
 from bao_backup.flows.check.storage import StoreCheck
@@ -52,6 +55,8 @@ class CheckOrder(Value, frozen=True, kw_only=True):
     expiries: tuple[Expiry, ...] = ()
     #: The public keys that the target encrypts to.
     recipients: tuple[str, ...] = ()
+    #: Those of the cluster's other targets, by the target's name.
+    other_recipients: Mapping[str, tuple[str, ...]] = {}
 
 
 class CheckFlow:
@@ -64,6 +69,7 @@ class CheckFlow:
         open_copies: the same for the second target, which copies go to. None: there is none.
         context: the context of the run.
         try_isolation: isolates as a drill does. Raises BaoBackupError. None: no drill runs here.
+        drill_identities: reads the identities of the drills. Raises BaoBackupError. None: they have none.
         trusted: the keys that the document trusts.
     """
 
@@ -76,12 +82,14 @@ class CheckFlow:
         context: RunContext,
         open_copies: Callable[[], Store] | None = None,
         try_isolation: Callable[[], None] | None = None,
+        drill_identities: Callable[[], Sequence[object]] | None = None,
         trusted: Sequence[PublicKey] = (),
     ) -> None:
         self._order = order
         self._context = context
         self._open_copies = open_copies
         self._try_isolation = try_isolation
+        self._drill_identities = drill_identities
         self._trusted = trusted
         self._lines = CheckLines(context.cancellation)
         self._server = ServerCheck(
@@ -111,6 +119,7 @@ class CheckFlow:
             self._lines.add(self._try_copies(self._open_copies))
         if self._try_isolation is not None:
             self._lines.add(_judge_isolation(self._try_isolation))
+            self._try_drill_identities()
         self._lines.add(self._next_slot())
         return self.report
 
@@ -134,7 +143,21 @@ class CheckFlow:
         for line in judge_recipients(recipients, listed[1] if listed else ()):
             self._lines.add(line)
         if self._context.identities:
-            self._lines.add(judge_identities(recipients, listed, self._context))
+            for line in try_identities(recipients, self._order.other_recipients, listed, self._context):
+                self._lines.add(line)
+
+    def _try_drill_identities(self) -> None:
+        """A manager's drills have only what the document gives them, whatever --identity says here."""
+        order, listed, read = self._order, self._store.listed, self._drill_identities
+        newest = next((backup for backup in (listed[1] if listed else ()) if backup.good), None)
+        if not order.recipients and not (newest and is_encrypted(newest.key)):
+            return
+        if read is None:
+            self._lines.add(drill_without_identity(f"{order.namespace}/{order.name}"))
+        else:
+            self._lines.attempt(
+                "drill identity", lambda: try_drill_identities(read(), order.recipients, listed)
+            )
 
     def _try_copies(self, open_store: Callable[[], Store]) -> CheckLine:
         """Try the second target as the first one. It keeps its copies by rules of its own."""

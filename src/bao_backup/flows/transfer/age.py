@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import io
+import re
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, cast
 
 from msgspec.structs import asdict
 
@@ -22,10 +23,16 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import Digest
 from bao_backup.flows.transfer.digest import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import Proven
+from bao_backup.ports.identity import Identity
 
 AGE_MAGIC = b"age-encryption.org/v1\n"
-#: The library keeps the whole header in memory. One recipient needs at most 2 KiB of it.
-_LONGEST_HEADER = 1 << 20
+#: The limits of a header. 16 recipients with the largest accepted key, RSA of 4096 bits, need 12 KiB in 210
+#: lines; 16 post-quantum recipients in a file of age need 25 KiB in 400. The library parses the header again
+#: after each line, and answers no signal meanwhile, so the number of lines decides how long it takes.
+MAX_HEADER_BYTES = 64 * 1024
+MAX_HEADER_LINES = 1024
+#: The last line of a header.
+_HEADER_END = re.compile(rb"\n---[^\n]*\n")
 
 
 class Tally:
@@ -100,25 +107,53 @@ def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) ->
     """
     import pyrage  # noqa: PLC0415 - most runs start without it
 
+    given = as_identities(identities)
+    keys = [key for identity in given for key in identity.keys]
+
     def failed(error: BaseException) -> Exception:
         if isinstance(error, pyrage.DecryptError) and "No matching keys" in str(error):
-            return IdentityError(f"decrypt {name}", "not checked: no given identity fits it")
+            return none_fits(f"decrypt {name}", "not checked: no given identity fits it", given)
         if isinstance(error, pyrage.DecryptError | OSError):
             return ArchiveError(f"decrypt {name}", "it is no whole age file", details=str(error))
         return InternalError.unforeseen(f"decrypt {name}", error)
 
-    def bounded() -> Iterator[bytes]:
-        head: bytes | None = b""
-        for chunk in chunks:
-            if head is not None:
-                head += chunk
-                if b"\n--- " in head:
-                    head = None
-                elif len(head) > _LONGEST_HEADER:
-                    raise ArchiveError(f"decrypt {name}", "it is no whole age file: its header does not end")
-            yield chunk
+    return _pumped(
+        lambda pipe: pyrage.decrypt_io(pipe, pipe, keys), _with_bounded_header(chunks, name), failed
+    )
 
-    return _pumped(lambda pipe: pyrage.decrypt_io(pipe, pipe, list(identities)), bounded(), failed)
+
+def _with_bounded_header(chunks: Iterable[bytes], name: str) -> Iterator[bytes]:
+    """Yield the chunks, but none before the header has ended within its limits. Raises ArchiveError."""
+    rest, head = iter(chunks), b""
+    for chunk in rest:
+        head += chunk
+        end = _HEADER_END.search(head, 0, MAX_HEADER_BYTES)
+        size = end.end() if end else len(head)
+        if not AGE_MAGIC.startswith(head[: len(AGE_MAGIC)]):
+            # The library would also take ASCII armor, in which the header cannot be measured.
+            raise ArchiveError(
+                f"decrypt {name}", "it is no whole age file", details="it does not begin as one"
+            )
+        if size > MAX_HEADER_BYTES or head.count(b"\n", 0, size) > MAX_HEADER_LINES:
+            limits = f"{MAX_HEADER_BYTES // 1024} KiB and {MAX_HEADER_LINES} lines"
+            why = f"it is no whole age file: its header does not end within {limits}"
+            raise ArchiveError(f"decrypt {name}", why)
+        if end:
+            break
+    yield head
+    yield from rest
+
+
+def as_identities(identities: Sequence[object]) -> Sequence[Identity]:
+    """The identities of a run's context, which other modules only pass on."""
+    return cast("Sequence[Identity]", identities)
+
+
+def none_fits(doing: str, why: str, identities: Sequence[object], hint: str | None = None) -> IdentityError:
+    """The error for identities that do not fit. It names their entries that could not be tried."""
+    incomplete = [identity for identity in as_identities(identities) if identity.problems]
+    untried = "".join(f"; in {identity.name}, {', and '.join(identity.problems)}" for identity in incomplete)
+    return IdentityError(doing, why + untried, hint=incomplete[0].hint if incomplete else hint)
 
 
 def can_decrypt(identities: Sequence[object], recipients: Sequence[str]) -> bool:

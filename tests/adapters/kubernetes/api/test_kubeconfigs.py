@@ -68,8 +68,8 @@ def test_the_cluster_is_that_of_kubectl(files, monkeypatch, names, context):
     ("variable", "words"),
     [
         ("", "kubeconfig ~/.kube/config: there is no such file"),
-        ("one:two", "kubeconfig one:two: there is no such file"),
-        ("one:empty", "kubeconfig one:empty: it is empty"),
+        ("/no/one:/no/two", "kubeconfig /no/one:/no/two: there is no such file"),
+        ("/no/one:empty", "kubeconfig /no/one:empty: it is empty"),
     ],
 )
 def test_no_file_is_one_plain_error(tmp_path, monkeypatch, caplog, variable, words):

@@ -20,6 +20,7 @@ from bao_backup.adapters.kubernetes.api.kubeconfigs import (
     why_unread,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import shown_name
 from bao_backup.net.proxy import proxy_for, read_proxy
 
 #: Set in every pod.
@@ -33,7 +34,8 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     Raises ConfigurationError when there is no configuration, or it cannot be read.
     """
     found = Configuration()
-    doing = f"read the kubeconfig {kubeconfig or usual_kubeconfig()}"
+    named = [kubeconfig] if kubeconfig else usual_kubeconfig().split(os.pathsep)
+    doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(shown_name, named)))}"
     files = existing_files(kubeconfig)
     if not files and (kubeconfig or context or IN_POD not in os.environ):
         raise ConfigurationError(doing, "there is no such file", hint="name another with --kubeconfig")

@@ -15,6 +15,7 @@ from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
 
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
+from bao_backup.file_names import may_be_secret, shown_name
 from bao_backup.user_input import DOCUMENTS, load_yaml, read_text
 
 #: What a kubeconfig, or its login program, can raise. Show it by `why_unread`.
@@ -98,9 +99,15 @@ class Kubeconfig:
             user.pop("exec", None)
         if "exec" in user and os.sep in user["exec"]["command"]:
             user["exec"] = user["exec"] | {"command": str(folder / user["exec"]["command"])}
+        for field in ("client-key",) if "token" in user else ("client-key", "tokenFile"):
+            if f"{field}-data" in user or field not in user:
+                continue
+            # Behind the folder, the value would pass as a path.
+            if not os.path.exists(folder / user[field]) and may_be_secret(user[field]):
+                raise ConfigException(f"its {field} {shown_name(user[field])} does not exist in {folder}")
         if "tokenFile" in user:
             file = folder / user.pop("tokenFile")
-            if "token" not in user or file.exists():
+            if "token" not in user or os.path.exists(file):
                 user["token"] = self._read(str(file), "the token file").strip() or user.get("token")
             if not user["token"]:
                 raise ConfigException(f"the token file {file} is empty")
@@ -123,7 +130,7 @@ def usual_kubeconfig() -> str:
 def existing_files(kubeconfig: str) -> list[str]:
     """The file of --kubeconfig, or else the usual ones, without those that do not exist."""
     if kubeconfig:
-        return [kubeconfig] if Path(kubeconfig).exists() else []
+        return [kubeconfig] if os.path.exists(kubeconfig) else []
     paths = (os.path.expanduser(each) for each in usual_kubeconfig().split(os.pathsep))
     return [path for path in paths if os.path.exists(path)]
 

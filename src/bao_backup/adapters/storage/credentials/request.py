@@ -33,7 +33,8 @@ def read_token(file: str, asking: RequestContext) -> str:
     try:
         token = read_text(file, doing, kind=StorageLoginError).strip()
     except StorageLoginError as error:
-        raise StorageLoginError(doing, f"the token file cannot be read: {error.why}", hint=hint) from error
+        why = f"the token file cannot be read: {error.why}"
+        raise StorageLoginError(error.doing, why, hint=hint) from error
     if not token or not token.isascii() or not token.isprintable():
         raise StorageLoginError(doing, "the token file contains no token", hint=hint)
     asking.translator.hide(token)

@@ -6,6 +6,7 @@ own identity, unless somebody sets the variable there.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -33,10 +34,7 @@ def home_file(environment: Mapping[str, str], *path: str) -> Path:
 
 def has_file(file: Path) -> bool:
     """Whether a login's file is there. A home that this user may not enter holds no login of theirs."""
-    try:
-        return file.is_file()
-    except PermissionError:
-        return False
+    return os.path.isfile(file)
 
 
 @contextmanager

@@ -114,6 +114,14 @@ def verify_command(
     return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
 
 
+def _remarks(verified: VerifiedBackup) -> str:
+    """The message, and for an encrypted backup how far it was checked."""
+    if verified.decrypted is None:
+        return verified.message
+    compared = "not decrypted, only compared with its receipt; --identity checks the snapshot, too"
+    return "; ".join(filter(None, ("decrypted" if verified.decrypted else compared, verified.message)))
+
+
 def print_verdicts(
     verified: list[VerifiedBackup],
     interrupted: BaoBackupError | None,
@@ -135,7 +143,7 @@ def print_verdicts(
     if output == "json":
         print_json(verified)
     else:
-        rows = [(word(v), size_in_words(v.size) if v.size else "-", v.key, v.message) for v in verified]
+        rows = [(word(v), size_in_words(v.size) if v.size else "-", v.key, _remarks(v)) for v in verified]
         print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
     if not quiet:
         counts = Counter(map(word, verified))

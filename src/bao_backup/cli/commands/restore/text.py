@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import pairwise
 
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
@@ -14,8 +15,16 @@ from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import age_in_words, size_in_words, time_in_words
+from bao_backup.file_names import shown_name
 
 _WIDTH = 16
+
+#: The options of a printed command that name a file which the restore may not have needed, or a pipe.
+_OF_FILES = frozenset(
+    {"--identity", "--token-file", "--credentials", "--secrets", "--ca-file", "--trusted-key"}
+)
+_DESCRIPTORS = ("/dev/fd/", "/proc/self/fd/")
+_FILE = "FILE"
 
 
 def proposal_in_words(proposal: Proposal, now: datetime) -> list[str]:
@@ -120,9 +129,14 @@ def way_back(
         words.append("--accept-other-keys")
     words += ["--follow-leader"] * choice.follow_leader
     if token := choice.token_file or choice.token_variable:
-        needs.append(f"the way back needs a token that the restored data knows: put it into {token}")
+        place_of_token = _file(token) if choice.token_file else token
+        needs.append(f"the way back needs a token that the restored data knows: put it into {place_of_token}")
     elif choice.token_helper:
         needs.append("the way back needs a token that the restored data knows: give it to bao login")
+    if any(word.startswith(_DESCRIPTORS) for word in words):
+        needs.append(
+            f"the way back needs each secret that came from a pipe again: give it in place of {_FILE}"
+        )
     return [*needs, f"the way back: {_command(words)}"]
 
 
@@ -150,7 +164,13 @@ def _identities(source: ClusterSelection) -> list[str]:
 
 
 def _command(words: Sequence[str]) -> str:
-    return shlex.join(["bao-backup", "restore", *words])
+    named = (_file(word) if before in _OF_FILES else word for before, word in pairwise(["", *words]))
+    return shlex.join(["bao-backup", "restore", *named])
+
+
+def _file(name: object) -> str:
+    """A file's name for a printed command. The pipe of a process substitution ends with this command."""
+    return _FILE if str(name).startswith(_DESCRIPTORS) else shown_name(str(name))
 
 
 def _server(choice: RestoreChoice, settings: RestoreSettings) -> list[str]:

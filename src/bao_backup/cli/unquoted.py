@@ -1,0 +1,62 @@
+"""Refuses a secret that stands in the place of a file, and that the shell has split into words.
+
+`--identity $KEY` leaves all words of the key but the first as arguments. click would repeat them as
+unexpected, and a command would take one for the key of a backup, and write it into the audit trail.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+import click
+
+from bao_backup.blocking import within
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import may_be_secret
+
+#: Arguments that are neither files nor parts of a secret.
+_OWN_WORDS = frozenset({"-", "--", "-h", "--help", "latest", "oldest", "random"})
+#: Options for what a command creates, so that it does not exist yet.
+OUTPUTS = frozenset({"--file", "--output-folder", "--result", "--state"})
+_LOOK_SECONDS = 2.0
+
+
+def names_file(option: click.Parameter) -> bool:
+    """Whether the value of the option is, or ends in, a file or a folder that is read."""
+    is_path = isinstance(option.type, click.Path) or "FILE" in (option.metavar or "")
+    return isinstance(option, click.Option) and is_path and OUTPUTS.isdisjoint(option.opts)
+
+
+def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
+    """Raise ConfigurationError if an option's file does not exist, and a stray word follows its name."""
+    options = list(_options_of(command))
+    known = _OWN_WORDS.union(*(option.opts + option.secondary_opts for option in options))
+    of_files = {name for option in options if names_file(option) for name in option.opts}
+    for number, word in enumerate(words):
+        name, joined, value = word.partition("=")
+        given = [value, *words[number + 1 : number + 2]] if joined else words[number + 1 : number + 3]
+        if name not in of_files or len(given) < 2:
+            continue
+        file, following = given
+        if name == "--namespace-keys":
+            file = file.partition("=")[2].strip("=") or file
+        if file in known or following.partition("=")[0] in known or file.startswith("age1"):
+            continue
+        if _is_unknown(file) and _is_unknown(following):
+            why = "there is no such file, and more words follow; none is shown, as they may be a secret"
+            hint = "give the name of a file and not its content; quote a name with spaces"
+            raise ConfigurationError(f"read the file of {name}", why, hint=hint)
+
+
+def _options_of(command: click.Command) -> Iterator[click.Option]:
+    yield from (parameter for parameter in command.params if isinstance(parameter, click.Option))
+    for below in command.commands.values() if isinstance(command, click.Group) else ():
+        yield from _options_of(below)
+
+
+def _is_unknown(word: str) -> bool:
+    try:
+        return within(_LOOK_SECONDS, partial(may_be_secret, word))
+    except TimeoutError:
+        return False  # it is a path on a share that hangs, which the run's deadline reports

@@ -1,0 +1,143 @@
+"""Identities as the real programs write them, and as people save them."""
+
+import subprocess
+import textwrap
+
+import pytest
+from tests.harness import debian
+from tests.harness.age import age, person
+
+from bao_backup.core.errors.keys import IdentityError
+from bao_backup.flows.transfer.age import can_decrypt, decrypt, encrypt
+from bao_backup.wiring import identities_in
+
+#: Only their beginnings are looked at. Debian's age is older than post-quantum keys.
+OTHERS = {
+    "a post-quantum key": "AGE-SECRET-KEY-PQ-1QQQQQQQQ",
+    "a key for a plugin of age": "AGE-PLUGIN-YUBIKEY-1QQQQQQQQ",
+}
+
+
+def run(package, program, *arguments):
+    """The output of a real program."""
+    command = [debian.require(package, program), *map(str, arguments)]
+    return subprocess.run(command, capture_output=True, check=True, text=True).stdout
+
+
+def rewrite(owner, form, passphrase=""):
+    """Let ssh-keygen write the key in another form."""
+    run("openssh-client", "ssh-keygen", "-p", "-m", form, "-P", "", "-N", passphrase, "-f", owner.identity)
+
+
+def opens(owner):
+    """Whether the identity decrypts what age encrypts to its recipient."""
+    encrypted = age("-r", owner.recipient, data=b"snapshot")
+    return b"".join(decrypt([encrypted], identities_in([owner.identity]), "it")) == b"snapshot"
+
+
+def refusal(file):
+    """The error for a file, which repeats none of its long lines."""
+    with pytest.raises(IdentityError) as raised:
+        identities_in([file])
+    lines = [line for line in file.read_text("latin-1").splitlines() if len(line) > 40]
+    assert not any(line[20:40] in raised.value.message for line in lines)
+    return raised.value.message
+
+
+@pytest.mark.parametrize("form", ["RFC4716", "PEM", "PKCS8"])
+def test_each_form_of_an_rsa_key(tmp_path, form):
+    """Age reads all three."""
+    owner = person(tmp_path / "key", "rsa")
+    rewrite(owner, form)
+    assert age("-d", "-i", owner.identity, data=age("-r", owner.recipient, data=b"x")) == b"x"
+    assert opens(owner)
+    rewrite(owner, form, "a passphrase")
+    assert all(
+        words in refusal(owner.identity) for words in ("not supported", "ssh-keygen -p", "age --decrypt")
+    )
+
+
+def test_an_ed25519_key_of_openssl(tmp_path):
+    """It is in PKCS #8."""
+    run("openssl", "openssl", "genpkey", "-algorithm", "ed25519", "-out", file := tmp_path / "key.pem")
+    encrypted = age("-e", "-i", file, data=b"snapshot")
+    assert b"".join(decrypt([encrypted], identities_in([file]), "it")) == b"snapshot"
+
+
+@pytest.mark.parametrize("cipher", ["aes256-ctr", "aes256-gcm@openssh.com", "chacha20-poly1305@openssh.com"])
+def test_a_passphrase_is_named_with_each_cipher(tmp_path, cipher):
+    """The library knows only some of them."""
+    options = ("-t", "ed25519", "-a", "1", "-Z", cipher, "-N", "a passphrase")
+    run("openssh-client", "ssh-keygen", *options, "-f", tmp_path / "key")
+    assert "with a passphrase, which is not supported" in refusal(tmp_path / "key")
+
+
+SAVED = {
+    "by Notepad": lambda text: b"\xef\xbb\xbf" + text.replace("\n", "\r\n").encode(),
+    "by PowerShell": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+    "out of YAML": lambda text: textwrap.indent(text, "    ").encode(),
+    "without the last line end": lambda text: text.rstrip().encode(),
+    "with a title and empty lines": lambda text: f"My backup key\n\n{text}\n\n".replace(
+        "\n", " \n\n"
+    ).encode(),
+}
+
+
+@pytest.mark.parametrize("kind", ["age", "ed25519"])
+@pytest.mark.parametrize("how", SAVED)
+def test_a_file_as_people_save_it(tmp_path, kind, how):
+    """It opens all the same."""
+    owner = person(tmp_path / "key", kind)
+    owner.identity.write_bytes(SAVED[how](owner.identity.read_text()))
+    assert opens(owner)
+
+
+@pytest.mark.parametrize("line_end", [" ", "\\n"])
+def test_an_ssh_key_on_one_line(tmp_path, line_end):
+    """As `echo $KEY` and some CI systems leave it."""
+    owner = person(tmp_path / "key", "ed25519")
+    owner.identity.write_text(owner.identity.read_text().strip().replace("\n", line_end))
+    assert opens(owner)
+
+
+def test_all_keys_of_a_person_in_one_file(tmp_path):
+    """Each that can be used is used."""
+    owners = [person(tmp_path / kind, kind) for kind in ("ed25519", "age", "rsa")]
+    locked = person(tmp_path / "locked", "ed25519", "a passphrase")
+    texts = [*OTHERS.values(), *(owner.identity.read_text() for owner in (locked, *owners))]
+    (file := tmp_path / "all.txt").write_text("\n".join(texts))
+    assert all(opens(owner._replace(identity=file)) for owner in owners)
+
+
+@pytest.mark.parametrize("what", OTHERS)
+def test_a_key_that_is_not_supported(tmp_path, what):
+    """It is named where it might have been the right one, and does not get in the way otherwise."""
+    anna, ben = person(tmp_path / "anna"), person(tmp_path / "ben")
+    (file := tmp_path / "other.txt").write_text(f"# a comment\n{OTHERS[what]}\n")
+    identities = identities_in([file, anna.identity])
+    assert can_decrypt(identities, [anna.recipient])
+    with pytest.raises(IdentityError) as raised:
+        list(decrypt(encrypt([b"x"], [ben.recipient]), identities, "it"))
+    for message in (refusal(file), raised.value.message):
+        assert f"line 2 is {what}, which is not supported" in message
+        assert "age --decrypt" in message
+
+
+@pytest.mark.parametrize("armor", [(), ("--armor",)])
+def test_a_file_that_is_encrypted_itself(tmp_path, armor):
+    """The hint has the pipe."""
+    anna = person(tmp_path / "anna")
+    (file := tmp_path / "anna.age").write_bytes(age("-r", anna.recipient, *armor, anna.identity))
+    assert all(words in refusal(file) for words in ("not supported", "<(age --decrypt FILE)"))
+
+
+def test_what_is_no_identity(tmp_path):
+    """Each is told by its cause. In a Secret's folder, it is passed over."""
+    owner, other = person(tmp_path / "key", "ed25519"), person(tmp_path / "ecdsa", "ecdsa")
+    (tmp_path / "cut").write_text(person(tmp_path / "age").identity.read_text()[:-5])
+    (tmp_path / "half").write_text(owner.identity.read_text()[:200])
+    (tmp_path / "empty").touch()
+    causes = {"key.pub": "a public key", "cut": "cut off", "half": "incomplete", "empty": "no private key"}
+    for name, cause in (causes | {other.identity.name: "another type"}).items():
+        assert cause in refusal(tmp_path / name)
+    assert opens(owner._replace(identity=tmp_path))

@@ -1,0 +1,216 @@
+"""A key that is said to fit, fits: the verdicts of `check` and `verify`, and secrets that come from pipes."""
+
+import json
+import os
+import shlex
+import threading
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from tests.cli.commands.test_encryption import encrypt_to, flip, lines_of, place, take
+from tests.core.snapshot.archives import GENUINE
+from tests.harness.age import age, person
+
+from bao_backup import api
+from bao_backup.pipes import as_pipe, reading_once
+from bao_backup.user_input import read_bytes
+
+pytestmark = pytest.mark.usefixtures("server")
+
+
+@pytest.fixture
+def people(world):
+    """Three keys."""
+    return [person(world.folder / name) for name in ("anna", "ben", "carl")]
+
+
+def check(command, *people):
+    """The exit code of a check with these identities, and its lines."""
+    answer = command("check", "-o", "json", *(word for each in people for word in each.option))
+    return answer.code, lines_of(answer)
+
+
+def test_each_identity_gets_a_verdict(command, world, people):
+    """And the recipient whose key nobody has shown is named."""
+    anna, ben, carl = people
+    encrypt_to(world, anna, ben)
+    take(command)
+    code, lines = check(command, anna, carl)
+    assert (code, lines["identity"]["state"], lines["identity 2"]["state"]) == (1, "Passed", "Failed")
+    assert str(carl.identity) in lines["identity 2"]["words"]
+    assert [each.recipient in lines["unproven"]["words"] for each in (anna, ben)] == [False, True]
+    code, lines = check(command, anna)
+    assert (code, lines["unproven"]["state"]) == (0, "Warning")
+    code, lines = check(command, anna, ben)
+    assert (code, lines["identity 2"]["state"], "unproven" in lines) == (0, "Passed", False)
+
+
+def test_a_rotation_needs_both_identities(command, world, people):
+    """The former one is of use as long as its backups are there."""
+    anna, ben, carl = people
+    encrypt_to(world, anna)
+    take(command)
+    encrypt_to(world, ben)
+    assert [check(command, *given)[0] for given in ([anna], [ben])] == [1, 1]
+    assert check(command, ben, carl)[1]["newest backup"]["reason"] == "IdentityMissing"
+    for _ in range(2):
+        code, lines = check(command, anna, ben)
+        assert (code, lines["identity"]["state"], lines["identity 2"]["state"]) == (0, "Warning", "Passed")
+        take(command)
+
+
+def test_damage_is_not_blamed_on_the_identity(command, world, people):
+    """A wrong bit in the header looks like a wrong key."""
+    encrypt_to(world, people[0])
+    flip(world.target / take(command), 40)
+    assert check(command, people[0])[1]["identity"]["reason"] == "StoredDiffers"
+
+
+def test_each_target_may_have_its_own_identity(command, world, people):
+    """One that fits no target fails."""
+    anna, ben, carl = people
+    others = [
+        {"name": each.identity.name, "target": place(world, f"{n}", each)}
+        for n, each in enumerate((anna, ben))
+    ]
+    world.configure(world.document(secondaryTargets=others))
+    take(command)
+    assert [check(command, *given)[0] for given in ([anna, ben], [anna], [anna, ben, carl])] == [0, 1, 1]
+
+
+def test_drills_need_their_own_identity(command, world, people):
+    """--identity does not help a manager."""
+    anna, ben, _ = people
+    drills = {"schedule": "@daily", "server": {"binary": "/usr/bin/bao"}}
+    world.configure(world.document(restoreTest=drills))
+    assert "drill identity" not in check(command)[1]
+    encrypt_to(world, anna, restoreTest=drills)
+    code, lines = check(command, anna)
+    assert (code, "identitySecretRef" in lines["drill identity"]["remedy"]) == (1, True)
+    encrypt_to(world, anna, restoreTest=drills | {"identitySecretRef": {"name": "identity"}})
+    take(command)
+    states = [check(command)[1]["drill identity"]["state"]]
+    (secret := world.folder / "secrets" / "identity").mkdir()
+    for each in (ben, anna):
+        (secret / "key").write_text(each.identity.read_text())
+        states.append(check(command)[1]["drill identity"]["state"])
+    assert states == ["Failed", "Failed", "Passed"]
+
+
+def test_verify_says_whether_it_decrypted(command, world, people):
+    """Of a plain backup it says neither."""
+    anna = people[0]
+    plain = take(command)
+    encrypt_to(world, anna)
+    key = take(command)
+    for words, decrypted in (([plain, *anna.option], None), ([key], False), ([key, *anna.option], True)):
+        assert command("verify", *words, "-o", "json").json[0]["decrypted"] is decrypted
+        table = command("verify", *words).out.replace(key, "")
+        assert ("decrypted" in table, "not decrypted" in table) == (decrypted is not None, decrypted is False)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [["inspect"], ["prove", "--unseal-keys", "keys"], ["restore", "--yes", "--from"], ["diff", str(GENUINE)]],
+)
+def test_an_encrypted_file_asks_for_an_identity(command, world, people, words):
+    """It is not called packed, or damaged."""
+    (world.folder / "keys").write_text(
+        json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
+    )
+    (world.folder / "a.snap.age").write_bytes(age("-r", people[0].recipient, GENUINE))
+    answer = command(*words, "a.snap.age")
+    assert (answer.code, "IdentityMissing" in answer.complaint, "--identity" in answer.complaint) == (
+        1,
+        True,
+        True,
+    )
+
+
+# --- pipes -------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def piped():
+    """Makes a pipe with the content of a file, as the shell's <(cat FILE) does."""
+    with ExitStack() as pipes:
+        yield lambda file: pipes.enter_context(as_pipe(file.read_bytes()))
+
+
+@pytest.mark.parametrize("words", [["check"], ["verify", "--all"]])
+def test_a_piped_identity_serves_each_target(command, world, people, piped, words):
+    """The hint for a key with a passphrase leads here."""
+    anna = people[0]
+    encrypt_to(world, anna, secondaryTargets=[{"name": "off", "target": place(world, "off", anna)}])
+    take(command)
+    answer = command(*words, "--identity", piped(anna.identity))
+    assert (answer.code, answer.out.count("decrypt")) == (0, 2), answer.out + answer.err
+
+
+def test_a_restore_with_pipes(command, world, people, piped):
+    """It logs in several times. The command that undoes it names no pipe, which would be gone."""
+    anna, token = people[0], world.folder / "secrets/token/token"
+    encrypt_to(world, anna)
+    take(command)
+    answer = command(
+        "restore", "--latest", "--yes", "--identity", piped(anna.identity), "--token-file", piped(token)
+    )
+    assert answer.code == 0, answer.err
+    assert "/dev/fd" not in answer.out
+    back = shlex.split(answer.out.splitlines()[-1].partition("bao-backup ")[2])
+    for option, file in (("--identity", anna.identity), ("--token-file", token)):
+        back[back.index(option) + 1] = piped(file)
+    assert command(*back, "--yes", config=None).code == 0
+
+
+def test_a_fallback_gets_the_secrets_of_named_pipes(command, world):
+    """Their writers are gone by then, so a second reader would wait for ever."""
+    secrets = world.folder / "secrets"
+    (secrets / "signing").mkdir()
+    assert command("key", "generate", str(secrets / "signing" / "signing"), config=None).code == 0
+    fallback = {"name": "off", "fallback": True, "target": place(world, "off")}
+    world.configure(world.document(secondaryTargets=[fallback], signing={"secretRef": {"name": "signing"}}))
+    world.target.rmdir()
+    writers = []
+    for file in (secrets / "token" / "token", secrets / "signing" / "signing.key"):
+        content = file.read_bytes()
+        file.unlink()
+        os.mkfifo(file)
+        writers.append(write_into(file, content))
+    assert (world.folder / "off" / take(command)).exists()
+    for writer in writers:
+        writer.join()
+
+
+def test_a_program_uses_its_pipes_many_times(world, server, people, piped):
+    """By the API."""
+    anna, url = people[0], world.target.as_uri()
+    token, identity = (Path(piped(file)) for file in (world.folder / "secrets/token/token", anna.identity))
+    for name in ("first", "second"):
+        catalogue = api.open_catalogue(url, name, identities=[identity], encrypt_to=[anna.recipient])
+        made = catalogue.back_up(api.Server(addresses=(server.address,), token_file=token))
+        assert catalogue.download("latest", world.folder / name).sha256 == made.sha256
+
+
+def write_into(pipe, content):
+    """A thread that writes into a named pipe once."""
+    writer = threading.Thread(target=pipe.write_bytes, args=(content,), daemon=True)
+    writer.start()
+    return writer
+
+
+def test_rotated_secrets_are_seen(tmp_path):
+    """A file always. A named pipe outside of a command, as in a manager, if it has a new writer."""
+    file, pipe = tmp_path / "file", tmp_path / "pipe"
+    with reading_once():
+        for content in (b"old", b"new"):
+            file.write_bytes(content)
+            assert read_bytes(file, "read it") == content
+    os.mkfifo(pipe)
+    write_into(pipe, b"old")
+    assert [read_bytes(pipe, "read it") for _ in range(2)] == [b"old", b"old"]
+    write_into(pipe, b"new")
+    while (content := read_bytes(pipe, "read it")) == b"old":
+        pass
+    assert content == b"new"

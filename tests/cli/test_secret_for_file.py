@@ -1,0 +1,443 @@
+"""A secret that is given in the place of its file is never repeated, and a mistyped path is easy to find.
+
+The options, variables, fields and arguments are found here, so that a new one cannot be forgotten.
+"""
+
+import dataclasses
+import inspect
+import json
+import re
+import time
+import traceback
+from pathlib import Path
+
+import click
+import pytest
+from tests.cli.test_variables import options_of
+from tests.cli.world import finish, start
+from tests.core.snapshot.archives import GENUINE
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.receivers import Hook
+
+import bao_backup
+from bao_backup import api
+from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
+from bao_backup.adapters.kubernetes.crds.crds import cluster_crd
+from bao_backup.adapters.openbao.connection import tls_context
+from bao_backup.adapters.openbao.login import read_token
+from bao_backup.cli.program import COMMANDS, program, variable_of
+from bao_backup.cli.unquoted import names_file
+from bao_backup.core.run.environment import from_environment
+from bao_backup.core.snapshot.seal_blob import SealBlob
+from bao_backup.executor.keys.source import KeySource
+from bao_backup.file_names import NOT_SHOWN
+from bao_backup.pipes import as_pipe
+from bao_backup.user_input import read_bytes
+from bao_backup.wiring import store_of
+
+#: Each secret has this in each of its parts. It is short and lower-case, as a name of a file might be.
+MARK = "zq7xw"
+SECRETS = {
+    "password": MARK,
+    "token": f"hvs.CAESI{MARK}J0aXRo",
+    "base64": f"/{MARK}A+b//{MARK}/Zm9v==",
+    "PEM": f"-----BEGIN PRIVATE KEY-----\nMC4C{MARK}/AQA\n{MARK}=\n-----END PRIVATE KEY-----\n",
+    "JSON": json.dumps({"type": "service_account", "private_key": f"{MARK}\n", "uri": f"https://x/{MARK}"}),
+    "long": f"eyJ.{MARK * 1000}",
+}
+DEAD = "127.0.0.1:9"
+
+pytestmark = pytest.mark.usefixtures("server")
+
+
+@pytest.fixture
+def leaks(command, world, monkeypatch):
+    """Runs a command, and returns what repeats the mark: its output, and all files that it wrote."""
+    monkeypatch.setenv("HOME", str(world.folder))
+    monkeypatch.setenv("BAO_BACKUP_AUDIT_FILE", str(world.folder / "audit.log"))
+    monkeypatch.setenv("BAO_BACKUP_VERBOSE", "1")
+    monkeypatch.setenv("BACKUP_RESULT_PATH", str(world.folder / "result.json"))
+    monkeypatch.setenv("KUBECONFIG", str(world.folder / "no.yaml"))
+    monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
+    world.add(0, body=GENUINE.read_bytes())
+    Path("keys.txt").write_text(json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"])
+
+    def run(*words, **variables):
+        with monkeypatch.context() as patch:
+            for name, value in variables.items():
+                patch.setenv(name, value)
+            answer = command(*words, config=None)
+        assert answer.code != 8 or "InternalError" not in answer.err, answer.err
+        run.withheld |= "not shown" in answer.out + answer.err
+        # The document has the secret, and so has the copy that a manager keeps of it.
+        documents = (world.config.name, "state.db")
+        files = (file for file in world.folder.rglob("*") if file.is_file())
+        written = [file for file in files if not file.name.startswith(documents)]
+        texts = [answer.out, answer.err, *(file.read_bytes().decode("latin-1") for file in written)]
+        Path("audit.log").unlink(missing_ok=True)
+        Path("result.json").unlink(missing_ok=True)
+        return [line[:300] for text in texts for line in text.splitlines() if MARK in line.lower()]
+
+    #: Whether a command came to the file: otherwise nothing is shown.
+    run.withheld = False
+    return run
+
+
+EVERY_OPTION = [
+    pair for name in COMMANDS for pair in options_of(program.get_command(click.Context(program), name), name)
+]
+#: These name a snapshot, a program, and a public CA on the machine where a printed script runs.
+NO_SECRETS = {"--from", "--server-binary", "--issuer-ca"}
+#: They run until a signal ends them. `serve` has a test below.
+MANAGERS = {"serve", "operator"}
+TRIED = [
+    (name, option)
+    for name, option in EVERY_OPTION
+    if names_file(option) and option.opts[0] not in NO_SECRETS and name not in MANAGERS
+]
+#: Only a backup with such a seal makes a command read them. `test_the_files_of_automatic_seals` has those.
+OF_OTHER_SEALS = {"--static-key", "--transit-token", "--transit-ca"}
+#: What a command needs to come to its files.
+ARGUMENTS = {
+    **dict.fromkeys(("show", "verify", "inspect", "prove", "drill", "secrets list"), "latest"),
+    **dict.fromkeys(("pin", "unpin", "accept"), "latest --reason why"),
+    "discard": "latest --reason why --yes",
+    "browse": "latest --server-binary /bin/false",
+    "diff": "latest latest",
+    "download": "latest got.snap",
+    "reseal": "latest --file resealed.snap --shares 1 --threshold 1",
+    "restore": "--latest --dry-run --wait 0s",
+    "backup": "--wait 0s",
+    "copy": f"--into s3://bucket?endpoint=http://{DEAD}",
+    "prune": "--max-count 5",
+    "health": "--max-age 1h",
+    "trigger": "prod",
+    "secrets get": "latest secret/x",
+    "secrets diff": "latest latest",
+    "secrets history": "secret/x",
+    "secrets restore": "latest secret/x --dry-run",
+}
+
+
+def words_for(name, option, world, server):
+    """The command line that makes the command read this option's file, without that option."""
+    flag = option.opts[0]
+    has = {other.opts[0] for words, other in EVERY_OPTION if words == name}
+    words = [*name.split(), *ARGUMENTS.get(name, "").split()]
+    if name == "dev-server":
+        return [name, *["--certificate", "keys.txt"] * (flag == "--key")]
+    if flag == "--kubeconfig":
+        return [*name.split(), *(["prod"] if name == "trigger" else []), "--kubernetes"]
+    if flag == "--credentials":
+        words += ["--target", f"s3://bucket?endpoint=http://{DEAD}", "--cluster", "prod"]
+    elif flag in {"--config", "--secrets"} or "--target" not in has:
+        words += ["--config", str(world.config)] * (flag != "--config" and "--config" in has)
+    else:
+        words += ["--target", world.target.as_uri(), *["--cluster", "prod"] * ("--cluster" in has)]
+    if "--token-file" in has and "--config" not in words and flag != "--config":
+        words += [
+            "--address" if "--address" in has else "--to",
+            f"https://{DEAD}" if flag == "--ca-file" else server.address,
+        ]
+        words += ["--token-file", "secrets/token/token"] * (flag != "--token-file")
+    if flag in {"--transit-token", "--transit-ca"}:
+        words += ["--transit", f"https://{DEAD}/transit/key"]
+    elif "--unseal-keys" in has and flag not in {"--unseal-keys", "--static-key"}:
+        words += ["--unseal-keys", "keys.txt"]
+    return words
+
+
+@pytest.mark.parametrize("flag", sorted({option.opts[0] for _, option in TRIED}))
+def test_an_option_and_its_variable(leaks, world, server, flag):
+    """In each command that has it. The forms take turns, and the first command gets all of them."""
+    forms, found = list(SECRETS.values()), []
+    commands = [(name, option) for name, option in TRIED if option.opts[0] == flag]
+    for number, (name, option) in enumerate(commands):
+        words = words_for(name, option, world, server)
+        for secret in forms if number == 0 else [forms[number % len(forms)]]:
+            values = [secret, f"team={secret}"] if flag == "--namespace-keys" else [secret]
+            for value in values:
+                found += [(name, line) for line in leaks(*words, f"{flag}={value}")]
+                found += [(name, line) for line in leaks(*words, **{variable_of(name, option): value})]
+    assert found == []
+    assert leaks.withheld or flag in OF_OTHER_SEALS
+
+
+@pytest.mark.parametrize("secret", SECRETS.values(), ids=SECRETS)
+def test_the_files_of_automatic_seals(secret):
+    """The error, and its causes."""
+    file, url = Path(secret), f"https://{DEAD}/transit/key"
+    for seal, keys in (
+        ("static", KeySource(static_key=(file,))),
+        ("transit", KeySource(transit=(url,), transit_token=file)),
+        ("transit", KeySource(transit=(url,), transit_token=Path(__file__), transit_ca=file)),
+    ):
+        with pytest.raises(api.BaoBackupError, match="not shown") as raised:
+            keys._find_whole_keys(load_aes_gcm(), seal)[0].decrypt([SealBlob(ciphertext=b"vault:v1:eA==")])
+        assert MARK not in "".join(traceback.format_exception(raised.value))
+
+
+@pytest.mark.parametrize("secret", [SECRETS["PEM"], SECRETS["JSON"], f"{MARK}1 {MARK}2", f"a -{MARK}"])
+def test_a_secret_that_the_shell_has_split(leaks, world, secret):
+    """Its later words would be unexpected arguments, unknown options, or the key of a backup."""
+    for words in (
+        ["inspect", "latest", "--identity"],
+        ["prove", "--unseal-keys"],
+        ["secrets", "get", "--identity"],
+    ):
+        assert leaks(*words, *secret.split(), "--config", str(world.config)) == []
+
+
+def variables_in_source():
+    """Each variable that the source names, and whose name says that it holds a path."""
+    named = re.compile(
+        r"(?:[A-Z0-9]+_)*(?:[A-Z]*(?:PATH|CERT|CONFIG)|FILE|DIR|CREDENTIALS|BUNDLE|CLIENT_KEY)"
+    )
+    found = set()
+    for file in Path(bao_backup.__file__).parent.rglob("*.py"):
+        words = {
+            word for word in re.findall(r'"([A-Z][A-Z0-9_]+)"', file.read_text()) if named.fullmatch(word)
+        }
+        if file.parts[-2:] == ("selection", "server.py"):  # it adds the prefixes
+            words = {prefix + word for word in words for prefix in ("BAO_", "VAULT_")}
+        found |= words
+    return sorted(word for word in found if "_" in word or word == "KUBECONFIG")
+
+
+#: Options have the first kind. The others are no files, are written, or are for other programs.
+OTHER_VARIABLES = re.compile(
+    r"BAO_BACKUP_.*|(BACKUP|RESTORE)_CONFIG|BACKUP_RESULT_PATH|LD_LIBRARY_PATH|CONFIG_PATH|BAO_(AUTH|SECRET)_PATH"
+    r"|AZURE_TOKEN_CREDENTIALS|O_PATH|(AUDIT|NOTIFY)_FILE"
+)
+#: As for the programs that they belong to, a file that is missing is passed over.
+OPTIONAL = re.compile(
+    r"AWS_(CONFIG|SHARED_CREDENTIALS)_FILE|AZURE_CONFIG_DIR|CLOUDSDK_CONFIG|(BAO|VAULT)_CONFIG_PATH|SSL_CERT_FILE"
+    r"|GOOGLE_SERVICE_ACCOUNT_PATH"
+)
+
+
+def use_of(variable, world, service):
+    """A command that reads the variable, and the other variables that it needs. All stay on loopback."""
+    others = {"AWS_ENDPOINT_URL_STS": f"https://{DEAD}", "AZURE_AUTHORITY_HOST": f"https://{DEAD}"}
+    others |= {"HTTPS_PROXY": service, "NO_PROXY": "127.0.0.1", "AWS_REGION": "us-east-1"}
+    target, uuid = f"s3://bucket?endpoint={service}", "00000000-0000-0000-0000-000000000000"
+    if variable == "KUBECONFIG":
+        return ["status", "--kubernetes"], {}
+    if variable.startswith(("BAO_", "VAULT_")):
+        prefix, target = variable.partition("_")[0], world.target.as_uri()
+        others |= {f"{prefix}_ADDR": f"https://{DEAD}", f"{prefix}_TOKEN": "x" * ("CONFIG" not in variable)}
+        if "CLIENT" in variable:
+            others |= {f"{prefix}_CLIENT_CERT": "keys.txt", f"{prefix}_CLIENT_KEY": "keys.txt"}
+    elif variable.startswith("AZURE_"):
+        target = f"azure://container?endpoint=https://{DEAD}"
+        others |= {"AZURE_STORAGE_ACCOUNT": "account"}
+        others |= {"AZURE_CLIENT_ID": uuid, "AZURE_TENANT_ID": uuid} if "CONFIG" not in variable else {}
+        others |= {"AZURE_POD_IDENTITY_AUTHORITY_HOST": service, "PATH": ""}
+    elif variable.startswith(("GOOGLE_", "CLOUDSDK_")):
+        target = f"gs://bucket?endpoint={service}"
+        others |= {"GCE_METADATA_HOST": service.removeprefix("http://")}
+    elif "WEB_IDENTITY" in variable:
+        others |= {"AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/backup"}
+    elif "CONTAINER" in variable:
+        others |= {"AWS_CONTAINER_CREDENTIALS_FULL_URI": service}
+    elif variable.startswith(("AWS_", "SSL_")):
+        others |= {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "key"} if "CA" in variable else {}
+    else:
+        others |= {"CLUSTER_NAMESPACE": "default", "CLUSTER_NAME": "prod", "CLUSTER_REPLICAS": "1"}
+        others |= {"BACKUP_BUCKET": "bucket", "BACKUP_ENDPOINT": service, "BACKUP_ALLOW_INSECURE": "true"}
+        others |= {"BACKUP_JWT_AUTH_ROLE": "backup"} if "JWT" in variable else {"BACKUP_AUTH_METHOD": "token"}
+        return None, others
+    return ["check", "--target", target], others
+
+
+@pytest.mark.parametrize("variable", [v for v in variables_in_source() if not OTHER_VARIABLES.fullmatch(v)])
+def test_a_variable_of_another_program(leaks, world, variable):
+    """Those of the clouds, of Vault, of kubectl, and of the OpenBao operator's Jobs."""
+    with HttpServer(lambda _: HttpResponse(403, "")) as service:
+        words, others = use_of(variable, world, service.url)
+        for secret in SECRETS.values():
+            if words is None:
+                assert job_leaks(others | {variable: secret}, leaks) == []
+            else:
+                assert leaks(*words, **others | {variable: secret}) == []
+    assert leaks.withheld or OPTIONAL.fullmatch(variable)
+
+
+def job_leaks(variables, leaks):
+    """A Job's servers have names in Kubernetes, which no test asks. So its files are read one by one."""
+    settings, texts = from_environment(variables), []
+    for read in (
+        lambda: tls_context(settings.bao),
+        lambda: read_token(settings.bao),
+        lambda: store_of(settings, {}),
+    ):
+        try:
+            read()
+        except api.BaoBackupError as error:
+            texts += [error.message, *traceback.format_exception(error)]
+    leaks.withheld |= any("not shown" in text for text in texts)
+    return [text for text in texts if MARK in text]
+
+
+@pytest.mark.parametrize("field", ["tokenFile", "client-key"])
+def test_a_field_of_a_kubeconfig(leaks, field):
+    """The key belongs into client-key-data, and the token into token."""
+    for secret in SECRETS.values():
+        parts = {"context": {"cluster": "it", "user": "it"}, "cluster": {"server": f"https://{DEAD}"}}
+        parts["user"] = {field: secret}
+        content = {f"{kind}s": [{"name": "it", kind: part}] for kind, part in parts.items()}
+        with as_pipe(json.dumps(content | {"current-context": "it"}).encode()) as pipe:
+            assert leaks("status", "--kubernetes", "--kubeconfig", pipe) == []
+    assert leaks.withheld
+
+
+def fields_of(schema, path=()):
+    """The paths of the fields that name a file, in the schema of a CRD."""
+    for name, field in schema.get("items", schema).get("properties", {}).items():
+        if field.get("type") == "string" and re.search(r"^file$|File$", name):
+            yield ".".join((*path, name))
+        yield from fields_of(field, (*path, name))
+
+
+#: An `OpenBaoRestore` exists only on Kubernetes, where no field may name a file.
+FIELDS = sorted(
+    fields_of(cluster_crd()["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"])
+)
+
+
+def with_field(world, field, value):
+    """Write a document that has this value in the field, and needs it."""
+    document = world.document()
+    spec = document["spec"]
+    if field.startswith("connection."):
+        spec["connection"] = {"addresses": [f"https://{DEAD}"]}
+        if "client" in field:
+            spec["connection"] |= dict.fromkeys(("clientCertFile", "clientKeyFile"), __file__)
+    if field.startswith("backup.auth."):
+        spec["backup"]["auth"] = {"method": "token"}
+        del spec["backup"]["tokenSecretRef"]
+    *parents, last = field.split(".")
+    for name in parents:
+        spec = spec.setdefault(name, {})
+    spec[last] = value
+    world.configure(document)
+
+
+@pytest.mark.parametrize("field", FIELDS)
+def test_a_field_of_a_document(leaks, world, field):
+    """Most forms are no absolute path, so the document is invalid. Receivers are told, without the secret."""
+    config = ("--config", str(world.config))
+    with Hook() as hook:
+        for secret in SECRETS.values():
+            with_field(world, field, secret)
+            assert leaks("backup", *config, "--wait", "0s", "--notify", hook.address) == []
+            assert (
+                leaks("check", *config) + leaks("restore", *config, "--latest", "--dry-run", "--wait", "0s")
+                == []
+            )
+        told = [request.body.decode() for request in hook.accepted]
+    assert told
+    assert [body for body in told if MARK in body] == []
+    assert leaks.withheld
+
+
+@pytest.mark.parametrize("given", ["--secrets", "--notify-file", "backup.auth.file"])
+def test_a_manager(leaks, command, world, given):
+    """Neither its log, nor those of its runs, nor the status."""
+    options = [given, SECRETS["token"]] if given.startswith("--") else []
+    if not options:
+        with_field(world, given, SECRETS["base64"])
+    state = ("--state", str(world.folder / "state"))
+    with open("serve.log", "w") as log:
+        manager = start(
+            "serve",
+            "-v",
+            "--config",
+            str(world.config),
+            *state,
+            "--listen",
+            "127.0.0.1:0",
+            *options,
+            stderr=log,
+        )
+        try:
+            while "prod" not in command("status", *state, config=None).out:
+                assert manager.poll() is None
+                time.sleep(0.05)
+            found = leaks("trigger", "prod", *state, "--wait") + leaks("status", *state, "-o", "json")
+        finally:
+            manager.terminate()
+            finish(manager)
+    assert found + leaks("status", *state) == []
+    assert leaks.withheld or "not shown" in Path("serve.log").read_text()
+
+
+def arguments_of_the_api():
+    """Each argument of a public function, class or method that takes paths."""
+    for name in api.__all__:
+        public = getattr(api, name)
+        if not getattr(public, "__module__", "").startswith("bao_backup.api"):
+            continue
+        methods = inspect.getmembers(public, inspect.isfunction) if inspect.isclass(public) else ()
+        called = [(f"{name}.{method}", function) for method, function in methods if method[0] != "_"]
+        if inspect.isfunction(public) or dataclasses.is_dataclass(public):
+            called.append((name, public))
+        for owner, function in called:
+            parameters = inspect.signature(function).parameters.values()
+            yield from (f"{owner}:{p.name}" for p in parameters if "Path" in str(p.annotation))
+
+
+def call_with(argument, file, world, server):
+    """Use the API so that it reads the file of this argument."""
+    owner, _, name = argument.partition(":")
+    several = {"trusted_keys": [file], "identities": [file], "namespace_keys": {"team": file}}
+    given = {name: (several | {"client_certificate": (Path(__file__), file)}).get(name, file)}
+    if owner == "open_catalogue":
+        api.open_catalogue(f"s3://bucket?endpoint=http://{DEAD}", "prod", **given).backups()
+    elif owner == "open_snapshot":
+        api.open_snapshot(GENUINE, api.Keys(unseal_keys=Path("keys.txt")), **given)
+    elif owner == "Server":
+        address = server.address if name == "token_file" else f"https://{DEAD}"
+        api.open_catalogue(world.target.as_uri(), "prod").back_up(api.Server(addresses=(address,), **given))
+    else:
+        assert owner == "Keys", f"say here how {argument} is read"
+        others = {"unseal_keys": Path("keys.txt")} if name == "namespace_keys" else {}
+        others = {"transit": f"https://{DEAD}/transit/key"} if name.startswith("transit") else others
+        api.open_snapshot(GENUINE, api.Keys(**others, **given))
+
+
+@pytest.mark.parametrize(
+    "argument", [name for name in arguments_of_the_api() if not name.endswith((":file", ":server_binary"))]
+)
+@pytest.mark.usefixtures("leaks")
+def test_an_argument_of_the_api(world, server, argument):
+    """A program logs the whole traceback."""
+    for secret in SECRETS.values():
+        with pytest.raises(api.BaoBackupError) as raised:
+            call_with(argument, Path(secret), world, server)
+        assert MARK not in raised.value.message + "".join(traceback.format_exception(raised.value))
+
+
+@pytest.mark.parametrize(
+    ("typed", "shown"),
+    [
+        *((path, path) for path in ("keys", "keys/tokne", "keys/old/token", "identity.txt", "kyes/Anna.pem")),
+        *((path, path) for path in ("/tmp/No Such File", "/no-such-mount/token", "~/token", "../token")),
+        ("tokne", "<not shown: it may be a secret; did you mean token?>"),
+        ("kyes/token", "<not shown: it may be a secret; did you mean keys?>"),
+        ("no/such/ca.crt", f"{NOT_SHOWN}/ca.crt"),
+        ("keys/hvs.CAESIJ0aXRoZXJlaXNub3Rva2VuaGVyZQ", f"keys/{NOT_SHOWN}"),
+        ("hunter2", NOT_SHOWN),
+        ("a/b+c=", NOT_SHOWN),
+        ("nul\0", NOT_SHOWN),
+    ],
+)
+def test_a_mistyped_path_is_easy_to_find(tmp_path, monkeypatch, typed, shown):
+    """It is repeated, or else the error names the file that was probably meant."""
+    monkeypatch.chdir(tmp_path)
+    for folder in ("keys", "a"):
+        Path(folder).mkdir()
+    Path("token").touch()
+    with pytest.raises(api.BaoBackupError) as raised:
+        read_bytes(typed, f"read the token in {typed}")
+    assert raised.value.doing == f"read the token in {shown}"
