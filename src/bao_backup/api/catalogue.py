@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from functools import cache, partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.local.restore_lock import RestoreTarget
-from bao_backup.adapters.new_file import check_new_file, new_file
+from bao_backup.adapters.new_file import check_new_file
 from bao_backup.api import tasks
 from bao_backup.api.drills import Keys, drill
 from bao_backup.api.history import find_changes
@@ -19,6 +20,7 @@ from bao_backup.api.operation import OnProgress, operation
 from bao_backup.api.restores import restore_cluster
 from bao_backup.api.secrets import OpenBackup
 from bao_backup.api.server import Server, access_of
+from bao_backup.api.targets import ClusterTargets, OpenPlace, ProgramAdvice
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import cluster_prefix
@@ -26,7 +28,7 @@ from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.retention import Plan as RetentionPlan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
-from bao_backup.core.catalog.selection import ORDINARY
+from bao_backup.core.catalog.selection import ORDINARY, Selection
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.documents.encryption import check_recipient
 from bao_backup.core.documents.signing import TrustedKey
@@ -40,17 +42,20 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.backup import Ports, execute_backup
+from bao_backup.executor.download import download_to
+from bao_backup.executor.restore import RestorePorts
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
 from bao_backup.file_names import absolute_name
 from bao_backup.flows.barrier.history import History
-from bao_backup.flows.catalog.download import download
-from bao_backup.flows.catalog.find import find_backup, find_readable
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
+from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.catalog.scrub import ScrubOutcome
-from bao_backup.flows.catalog.source import Recorder, SnapshotSource, open_source
+from bao_backup.flows.catalog.stand_ins import Copies
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
 from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Reporter
 from bao_backup.wiring import identities_in, read_trusted_keys, store_of_location, trusted_keys_of
 
 
@@ -68,6 +73,8 @@ class Catalogue:
         environment: Mapping[str, str],
         trusted: tuple[TrustedKey, ...],
         identities: Sequence[Path] = (),
+        secondary_targets: Mapping[str, Catalogue] | None = None,
+        fallbacks: Sequence[str] = (),
     ) -> None:
         self._identity_files = tuple(map(str, identities))
         self._identities = identities_in(identities)
@@ -78,6 +85,11 @@ class Catalogue:
         self._trusted_keys = trusted
         self._trusted = trusted_keys_of(trusted)
         self._store = store_of_location(location, environment)
+        others = (secondary_targets or {}).items()
+        secondaries = {name: other._targets.primary for name, other in others}  # noqa: SLF001 - its own class
+        self._targets: ClusterTargets = ClusterTargets(
+            OpenPlace(location, self._store), secondaries, fallbacks
+        )
 
     @property
     def location(self) -> str:
@@ -92,28 +104,33 @@ class Catalogue:
     # --- what is there -------------------------------------------------------------------------
 
     def backups(self) -> tuple[StoredBackup, ...]:
-        """All backups of the cluster, newest first, from one LIST."""
+        """All backups of the cluster, newest first, each once, from one LIST of each target."""
+        with operation(None) as context:
+            if lookup := self._targets.lookup(self._trusted, context):
+                return tuple(copies.current.backup for copies in lookup.each_once(Selection()))
         return catalogue(self._store.list(self._location.prefix), self._location.prefix)
 
     def find(self, key: str = "latest", *, progress: OnProgress | None = None) -> StoredBackup:
         """The backup that `key` names: a full key, a part of one, or "latest" for the newest good backup."""
         with operation(progress) as context:
-            prefix = self._location.prefix
-            return find_backup(self._store, prefix, self.backups(), key, self._trusted, context.reporter)
+            return self._find(key, context, SelectedBackups.find).current.backup
 
     def receipt(self, key: str = "latest") -> Receipt:
         """What was stored, and what is inside it. Fails for a backup without a receipt."""
-        return read_receipt(self._store, self.find(key).key)
+        with operation(None) as context:
+            found = self._find(key, context, SelectedBackups.find).current
+            return found.receipt or read_receipt(found.target.store, found.backup.key)
 
     # --- what reads a backup -------------------------------------------------------------------
 
     def verify(self, key: str = "latest", *, progress: OnProgress | None = None) -> VerifiedBackup:
         """Read a backup again, and compare it with its checksums and receipt. Writes a missing receipt."""
         with operation(progress) as context:
+            selected = self._selected()
             flow = VerifyFlow(
-                self._namespace, self._name, self._store, self._keyed(context), target=self._location.target
+                self._namespace, self._name, self._store, self._keyed(context), recorder=selected.recorder
             )
-            found = self._find_readable(key, context)
+            found = selected.find_readable(key, context.reporter)
             return flow.verify(found.key, damaged=found.damaged)
 
     def download(
@@ -122,20 +139,13 @@ class Catalogue:
         """Download a backup into a file, which appears only after the whole backup is verified."""
         check_new_file(file, overwrite=overwrite, option="overwrite=True")
         with operation(progress) as context:
-            found = self._find_readable(key, context)
-            with new_file(file, overwrite=overwrite) as (out, _):
-                return download(
-                    self._store, found.key, out.write, self._keyed(context), Recorder(self._location.target)
-                )
+            return download_to(file, self._find(key, context), self._keyed(context), overwrite=overwrite)
 
     def open_backup(self, key: str, keys: Keys, *, progress: OnProgress | None = None) -> OpenBackup:
         """Open a backup with its keys, to read and restore secrets. `progress` is for all of that."""
-
-        def find(context: RunContext) -> SnapshotSource:
-            stored = self._store.head(self._find_readable(key, context).key)
-            return open_source(self._store, stored, self._keyed(context), Recorder(self._location.target))
-
-        return OpenBackup(find, keys, progress)
+        return OpenBackup(
+            lambda context, warn: self._find(key, context, warn=warn), keys, progress, self._identities
+        )
 
     def history(
         self,
@@ -148,7 +158,8 @@ class Catalogue:
         progress: OnProgress | None = None,
     ) -> History:
         """When a secret, a folder or a policy changed, and which backup has it. Check its `not_opened`."""
-        return find_changes(self._selected(), path, keys, (since, until), progress, values=values)
+        lookup = partial(self._targets.lookup, self._trusted)
+        return find_changes(self._selected(), lookup, path, keys, (since, until), progress, values=values)
 
     # --- upkeep --------------------------------------------------------------------------------
 
@@ -248,34 +259,65 @@ class Catalogue:
         """
         bao = access_of(server)
         target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, by_name=False)
+        others = self._targets.other_sources
 
         def settings(context: RunContext) -> RestoreSettings:
             return RestoreSettings(
                 namespace=self._namespace,
                 name=self._name,
                 bao=bao,
-                choice=BackupChoice(key=self._find_readable(key, context).key),
+                choice=self._restore_choice(key, context),
                 source=self._location,
+                other_sources=others,
+                unattended=bool(others),
                 force=force,
                 safety=self._location if safety_backup else None,
                 identities=self._identity_files,
                 trusted_keys=self._trusted_keys,
             )
 
-        return restore_cluster(target, settings, self._environment, confirm, progress)
+        ports = RestorePorts(store=self._targets.store_at, advice=ProgramAdvice())
+        return restore_cluster(target, settings, self._environment, confirm, progress, ports)
+
+    def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
+        """With several targets the restore does the lookup, so that its proposal has the warnings."""
+        if not self._targets.other_sources or key in {OLDEST, RANDOM}:
+            return BackupChoice(key=self._selected().find_readable(key, context.reporter).key)
+        if key == LATEST:
+            return BackupChoice(latest=True)
+        return BackupChoice(key=key if "/" in key else f"{self._location.prefix}/{key}")
 
     def _selected(self) -> SelectedBackups:
         target = OpenTarget(self._store, self._location.target, self._location.credentials)
+
+        @cache
+        def lookup() -> Lookup | None:
+            with operation(None) as context:
+                return self._targets.lookup(self._trusted, context)
+
         return SelectedBackups(
-            target, self._namespace, self._name, trusted=self._trusted, identities=self._identities
+            target,
+            self._namespace,
+            self._name,
+            trusted=self._trusted,
+            identities=self._identities,
+            lookup=lookup,
         )
 
     def _keyed(self, context: RunContext) -> RunContext:
         return context._replace(identities=self._identities)
 
-    def _find_readable(self, key: str, context: RunContext) -> StoredBackup:
-        prefix = self._location.prefix
-        return find_readable(self._store, prefix, self.backups(), key, self._trusted, context.reporter)
+    def _find(
+        self,
+        key: str,
+        context: RunContext,
+        find_here: Callable[[SelectedBackups, str, Reporter], StoredBackup] = SelectedBackups.find_readable,
+        warn: Callable[[str], None] | None = None,
+    ) -> Copies:
+        """The backup in any target, with its copies. `find_here` answers for the primary target alone."""
+        lookup = None if key in {OLDEST, RANDOM} else self._targets.lookup(self._trusted, context, warn)
+        selected = self._selected()
+        return (lookup and lookup.find(key)) or selected.only_copy(find_here(selected, key, context.reporter))
 
 
 def open_catalogue(
@@ -286,6 +328,8 @@ def open_catalogue(
     trusted_keys: Sequence[Path] = (),
     identities: Sequence[Path] = (),
     encrypt_to: Sequence[str] = (),
+    secondary_targets: Mapping[str, Catalogue] | None = None,
+    fallbacks: Sequence[str] = (),
 ) -> Catalogue:
     """Open the backups of one cluster. The target gets no request yet.
 
@@ -298,6 +342,9 @@ def open_catalogue(
             count as "latest", and only those are restored.
         identities: files with the private keys that decrypt backups.
         encrypt_to: the age or SSH public keys that new backups and copies in this target are encrypted to.
+        secondary_targets: by their names, the cluster's catalogues in targets with copies. Operations that
+            read a backup find it there, too, and go on with a copy if it is damaged or lost here.
+        fallbacks: the names of those that are trusted like this target, and so decide what "latest" is.
 
     Raises BaoBackupError for a target or credentials that cannot work.
     """
@@ -314,5 +361,12 @@ def open_catalogue(
     )
     environment = credentials if isinstance(credentials, Mapping) else os.environ
     return Catalogue(
-        namespace or "default", name, location, environment, read_trusted_keys(trusted_keys), identities
+        namespace or "default",
+        name,
+        location,
+        environment,
+        read_trusted_keys(trusted_keys),
+        identities,
+        secondary_targets,
+        fallbacks,
     )

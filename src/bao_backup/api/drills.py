@@ -15,8 +15,7 @@ from bao_backup.executor.selected import SelectedBackups
 from bao_backup.executor.tasks.drill import DrillOrder
 from bao_backup.executor.tasks.table import DRILL
 from bao_backup.file_names import absolute_name
-from bao_backup.flows.catalog.find import find_readable
-from bao_backup.flows.catalog.source import SnapshotSource, open_source
+from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
 
 
@@ -51,11 +50,8 @@ def drill(
         raise ConfigurationError("read the canaries", "expected a list of paths, not one string", hint="")
 
     def source(context: RunContext) -> SnapshotSource:
-        store, backups = selected.store, selected.backups()
-        found = find_readable(store, selected.prefix, backups, key, selected.trusted, context.reporter)
-        return open_source(
-            store, store.head(found.key), context._replace(identities=selected.identities), selected.recorder
-        )
+        found = selected.only_copy(selected.find_readable(key, context.reporter)).current
+        return found.source(context._replace(identities=selected.identities))
 
     parsed = tuple(parse_canary(text) for text in canaries)
     order = DrillOrder(source, selected, server_binary, None if keys is None else source_of(keys), parsed)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Callable
 from datetime import datetime
 
 import msgspec
@@ -17,11 +18,14 @@ from bao_backup.executor.keys.history import find_history
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.flows.barrier.history import History
 from bao_backup.flows.barrier.spill import Repeatable
+from bao_backup.flows.catalog.lookup import Lookup
+from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 
 
 def find_changes(
     selected: SelectedBackups,
+    lookup: Callable[[RunContext], Lookup | None],
     path: str,
     keys: Keys,
     times: tuple[datetime | None, datetime | None],
@@ -42,6 +46,7 @@ def find_changes(
             context=context._replace(identities=selected.identities),
             prompts=LogReporter(quiet=True),
             warn=lambda warning: context.reporter.report(f"warning: {warning}"),
+            lookup=lookup(context),
         )
     return dataclasses.replace(found, changes=Repeatable(lambda: map(_with_floats, found.changes)))
 

@@ -22,6 +22,7 @@ def restore_cluster(
     environment: Mapping[str, str],
     confirm: Callable[[Proposal], bool],
     progress: OnProgress | None,
+    ports: RestorePorts,
 ) -> CompletedRestore:
     """Restore under the target's lock. See `Catalogue.restore`."""
     locks = RestoreLocks(default_state(), target)
@@ -36,7 +37,7 @@ def restore_cluster(
 
         context.cancellation.limit(settings.deadline_seconds)
         ended = execute_restore(
-            settings, context, environment, agree, lambda: locks.hold(datetime.now(UTC)), RestorePorts()
+            settings, context, environment, agree, lambda: locks.hold(datetime.now(UTC)), ports
         )
         if ended.restored is None:
             assert ended.error is not None  # noqa: S101 - it has one of the two

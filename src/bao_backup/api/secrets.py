@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
+from functools import wraps
 from pathlib import Path
-from typing import Any
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 import msgspec
 
@@ -28,11 +29,15 @@ from bao_backup.flows.barrier.secrets import read_secret
 from bao_backup.flows.barrier.spill import Repeatable
 from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource, open_source
+from bao_backup.flows.catalog.stand_ins import Copies, read_any
 from bao_backup.flows.recovery.many import ManyRestore
 from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import identities_in
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -68,6 +73,18 @@ class SecretDifference:
     path: str
 
 
+def _with_any_copy(
+    method: Callable[Concatenate[OpenBackup, P], T],
+) -> Callable[Concatenate[OpenBackup, P], T]:
+    """Repeat the operation with another copy if the backup turns out to be damaged or lost."""
+
+    @wraps(method)
+    def repeated(self: OpenBackup, /, *arguments: P.args, **options: P.kwargs) -> T:
+        return read_any(self._copies, lambda: method(self, *arguments, **options))
+
+    return repeated
+
+
 class OpenBackup:
     """Use `Catalogue.open_backup` or `open_snapshot` to get one. It holds the keys until it is freed.
 
@@ -78,17 +95,20 @@ class OpenBackup:
     """
 
     def __init__(
-        self, find: Callable[[RunContext], SnapshotSource], keys: Keys, progress: OnProgress | None
+        self,
+        find: Callable[[RunContext, Callable[[str], None]], Copies | SnapshotSource],
+        keys: Keys,
+        progress: OnProgress | None,
+        identities: tuple[object, ...] = (),
     ) -> None:
         self.warnings: list[str] = []
-        self._progress = progress
+        self._progress, self._keys, self._identities = progress, keys, identities
         with operation(progress) as context:
-            self._source = find(context)
-            (self._unsealed,) = source_of(keys).unseal_all(
-                [self._source], context.cancellation, LogReporter(), self._warn
-            )
-        self._keyrings = self._unsealed.keyrings
+            self._found = find(context, self._warn)
+            self._copies = [self._found] if isinstance(self._found, Copies) else []
+            read_any(self._copies, lambda: self._open(context))
 
+    @_with_any_copy
     def secrets(self, path: str) -> Iterable[SecretEntry]:
         """What is below a path, sorted. The backup is verified, and the list need not fit into memory."""
         with self._reading() as source:
@@ -104,6 +124,7 @@ class OpenBackup:
 
         return Repeatable(lambda: map(entry, found))
 
+    @_with_any_copy
     def get(self, path: str, *, version: int = 0) -> SecretValue:
         """One secret or policy. `version` 0 is the current one."""
         with self._reading() as source:
@@ -115,6 +136,9 @@ class OpenBackup:
 
     def diff(self, newer: OpenBackup, path: str = "") -> Iterable[SecretDifference]:
         """What differs below a path from this backup to a newer one."""
+        return read_any([*self._copies, *newer._copies], lambda: self._diff(newer, path))
+
+    def _diff(self, newer: OpenBackup, path: str) -> Iterable[SecretDifference]:
         with self._reading() as source, newer._reading() as other:
             old, new = ComparedBackup(source, self._keyrings), ComparedBackup(other, newer._keyrings)
             differences, compared = compare_secrets(old, new, path.lstrip("/"))
@@ -126,6 +150,7 @@ class OpenBackup:
             lambda: (SecretDifference(each.change.value, each.secret.path) for each in differences)
         )
 
+    @_with_any_copy
     def plan_restore(
         self,
         path: str,
@@ -143,6 +168,7 @@ class OpenBackup:
         with self._planned(request, server, server_binary) as restore:
             return RestorePlan(restore.counts, restore.steps)
 
+    @_with_any_copy
     def restore(  # noqa: PLR0913 - the command's options
         self,
         path: str,
@@ -176,9 +202,12 @@ class OpenBackup:
     def browse(self, *, server_binary: Path | None = None) -> Iterator[BackupServer]:
         """Serve the backup from a network-isolated throwaway server, until the block ends."""
         with ExitStack() as stack:
-            with self._reading() as source:
-                server = stack.enter_context(serve_backup(source, self._unsealed, server_binary))
-            yield server
+
+            def serve() -> BackupServer:
+                with self._reading() as source:
+                    return stack.enter_context(serve_backup(source, self._unsealed, server_binary))
+
+            yield read_any(self._copies, serve)
 
     @contextmanager
     def _planned(
@@ -190,11 +219,23 @@ class OpenBackup:
     @contextmanager
     def _reading(self) -> Iterator[SnapshotSource]:
         with operation(self._progress) as context:
-            source = replace(
-                self._source, context=context._replace(identities=self._source.context.identities)
-            )
+            if self._read_from != [copies.current for copies in self._copies]:
+                self._open(context)
+            source = replace(self._source, context=context._replace(identities=self._identities))
             with unless_damaged(source, SecretNotInBackupError, SealUnsupportedError):
                 yield source
+
+    def _open(self, context: RunContext) -> None:
+        """Open the file, or the current copy of the backup."""
+        found, keyed = self._found, context._replace(identities=self._identities)
+        source = (
+            found.open(lambda copy: copy.source(keyed), partly=True) if isinstance(found, Copies) else found
+        )
+        (self._unsealed,) = source_of(self._keys).unseal_all(
+            [source], context.cancellation, LogReporter(), self._warn
+        )
+        self._source, self._keyrings = source, self._unsealed.keyrings
+        self._read_from = [copies.current for copies in self._copies]
 
     def _locate(self, source: SnapshotSource, path: str, *, values: bool = True) -> tuple[Mount, str]:
         mount, name = locate(source, self._keyrings, "", path, self._warn)
@@ -220,7 +261,7 @@ def open_snapshot(
     """
     snapshot, loaded = SnapshotFile(file), identities_in(identities)
 
-    def find(context: RunContext) -> SnapshotSource:
+    def find(context: RunContext, _warn: Callable[[str], None]) -> SnapshotSource:
         return open_source(snapshot, snapshot.head(str(file)), context._replace(identities=loaded))
 
-    return OpenBackup(find, keys, progress)
+    return OpenBackup(find, keys, progress, loaded)

@@ -22,6 +22,8 @@ class Invocation(NamedTuple):
     verbose: bool = False
     #: How often and how long a restore tries; None: the default.
     restore_retry: RestoreRetryPolicy | None = None
+    #: The command line without the program's name, for hints that repeat it.
+    arguments: tuple[str, ...] = ()
 
 
 def in_context(work: Callable[[], T]) -> Callable[[], T]:

@@ -204,7 +204,7 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
     own = arguments[: arguments.index("--")] if "--" in arguments else arguments
     verbose = not {"--verbose", "-v"}.isdisjoint(own) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
     try:
-        return _dispatch(arguments, Invocation(verbose, restore_retry))
+        return _dispatch(arguments, Invocation(verbose, restore_retry, tuple(arguments)))
     except NoArgsIsHelpError as error:
         error.show()
         return 1

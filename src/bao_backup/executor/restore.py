@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -20,7 +21,9 @@ from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed, restored
 from bao_backup.executor.frame import run_framed
+from bao_backup.executor.sources import locate, naming_unmounted
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.restore.run import RestoreFlow
 from bao_backup.flows.restore.server import RestoreRetryPolicy
@@ -37,6 +40,8 @@ class RestorePorts(NamedTuple):
     #: How often and how long to try; None: the default.
     retry: RestoreRetryPolicy | None = None
     clock: Callable[[], Clock] = SystemClock
+    #: Words the way to another target.
+    advice: Advice = DocumentAdvice()
 
 
 class RestoreOutcome(NamedTuple):
@@ -103,12 +108,11 @@ def execute_restore(
     started = context.clock.now()
     stop = context.cancellation
     context = context._replace(identities=stop.wait_for(lambda: identities_in(settings.identities)))
-    if settings.other_sources:
-        from bao_backup.executor.sources import with_source
-
-        settings = stop.wait_for(
-            lambda: with_source(settings, lambda place: ports.store(place, environment), context)
+    with naming_unmounted(settings):
+        located = stop.wait_for(
+            partial(locate, settings, lambda place: ports.store(place, environment), context, ports.advice)
         )
+    settings = located.settings
     source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
     flow = RestoreFlow(
         settings,
@@ -119,10 +123,13 @@ def execute_restore(
         retry=ports.retry,
         signing_key=signing_key_of(settings),
         trusted=trusted_keys_of(settings.trusted_keys),
+        copies=located.copies,
+        lookup_warnings=located.warnings,
     )
     try:
         with flow:
-            proposal = stop.wait_for(flow.prove)
+            with naming_unmounted(settings):
+                proposal = stop.wait_for(flow.prove)
             agree(proposal, stop)
             with hold():
                 done = _carry_out(settings, flow, proposal, stop)

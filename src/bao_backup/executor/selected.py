@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,17 +13,23 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import ClusterBackups, catalogue, catalogue_of_all
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.flows.catalog.find import find_backup, find_readable
+from bao_backup.flows.catalog.across import ListedTarget
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_backup, find_readable
+from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.source import Recorder
-from bao_backup.ports import Store
+from bao_backup.flows.catalog.stand_ins import Copies, Found
+from bao_backup.ports import Reporter, Store
 from bao_backup.terminal.progress import LogReporter
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
     from bao_backup.core.documents.backup import BackupSpec
+    from bao_backup.flows.catalog.lookup import Lookup
 
 
 @dataclass(frozen=True)
@@ -78,6 +85,12 @@ class SelectedBackups:
     identities: tuple[object, ...] = ()
     #: If this target was chosen among several: the keys that are damaged in the primary or a fallback one.
     damaged: tuple[str, ...] = ()
+    #: What the lookup among several targets found here, by the name that was asked for.
+    found: Mapping[str, StoredBackup] = field(default_factory=dict)
+    #: The name of this target among the cluster's.
+    target_name: str = PRIMARY
+    #: Opens the lookup among all of them, for errors that name a better one. It returns None for one target.
+    lookup: Callable[[], Lookup | None] = lambda: None
 
     @property
     def store(self) -> Store:
@@ -104,15 +117,40 @@ class SelectedBackups:
             return self.listed
         return catalogue(self.target.objects(self.prefix), self.prefix)
 
-    def find(self, key: str) -> StoredBackup:
+    def find(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
         """The backup that `key` names, or "latest". Raises as `flows.catalog.find.find_backup`."""
-        return find_backup(self.store, self.prefix, self.backups(), key, self.trusted, LogReporter())
+        return self._find(find_backup, key, reporter or LogReporter())
 
-    def find_readable(self, key: str) -> StoredBackup:
+    def find_readable(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
         """As `find`, or else another tool's snapshot with this key."""
-        return find_readable(self.store, self.prefix, self.backups(), key, self.trusted, LogReporter())
+        return self._find(find_readable, key, reporter or LogReporter())
+
+    def only_copy(self, backup: StoredBackup) -> Copies:
+        """A backup of this target, for readers that could go on with another copy."""
+        target = ListedTarget(self.target_name, self.store, (), decides=True, recorder=self.recorder)
+        return Copies(Found(target, backup))
+
+    def describe_holder(self, key: str, before: datetime | None = None) -> str:
+        """Which other target has the backup `key`, or "latest", and how to read it there. May be empty."""
+        lookup = self.lookup()
+        return lookup.describe_holder(key, self.target_name, before) if lookup else ""
 
     @property
     def recorder(self) -> Recorder:
         """How damage of these backups is recorded."""
-        return Recorder(self.target.target, lambda: self.signing_key)
+        return Recorder(self.target.target, lambda: self.signing_key, self._describe_repair)
+
+    def _describe_repair(self, key: str) -> str:
+        lookup = self.lookup()
+        return lookup.describe_repair(key, self.target_name) if lookup else ""
+
+    def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
+        if key in self.found:
+            return self.found[key]
+        try:
+            with announcing_wait(reporter, lambda: f"{self.target.location} to list the backups"):
+                return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)
+        except StorageError as error:
+            if holder := self.describe_holder(LATEST if key in {OLDEST, RANDOM} else key):
+                raise type(error)(error.doing, error.why, hint=f"{error.hint}; {holder}") from error
+            raise

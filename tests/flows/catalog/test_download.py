@@ -10,7 +10,7 @@ from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageUnavailableError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
-from bao_backup.flows.catalog.download import download
+from bao_backup.flows.catalog.download import download, open_download
 from bao_backup.ports import Store
 from bao_backup.testing.store import Fault, FaultyStore
 
@@ -18,7 +18,7 @@ from bao_backup.testing.store import Fault, FaultyStore
 def fetch(site: Site, key: str, store: Store | None = None) -> bytes:
     """The written data after its confirmation, which must match."""
     written: list[bytes] = []
-    contents = download(store or site.store, key, written.append, site.context)
+    contents = download(open_download(store or site.store, key, site.context), written.append)
     whole = b"".join(written)
     assert contents == prove(whole)
     return whole

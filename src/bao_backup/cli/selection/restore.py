@@ -190,7 +190,9 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         bao=_for_restores(document, run, choice),
         choice=_backup_choice(choice, place.prefix),
         source=None if choice.file is not None else place,
-        other_sources=_other_sources(document, run, secrets) if place is own else (),
+        other_sources=_other_sources(document, run, secrets)
+        if place is own and not source.target_name
+        else (),
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
         follow_leader=choice.follow_leader,
@@ -205,7 +207,7 @@ def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> 
     backup = document.spec.backup
     return tuple(
         OtherSource(name=each.name, location=location, fallback=each.fallback)
-        for each in (backup.secondary_targets if backup else ())
+        for each in (backup.secondaries if backup else ())
         if backup and (location := settings_of_copy(run, backup, each.name, secrets).copies)
     )
 

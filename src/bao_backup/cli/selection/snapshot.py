@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import functools
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
-from bao_backup.cli.selection.target import SelectedBackups, select_backups
+from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, selected_at
 from bao_backup.core.catalog.attestation import AttestationKind, Predicate
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
@@ -23,13 +23,16 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.statements import attest_beside
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.read import Readable
-from bao_backup.flows.catalog.reading import unless_damaged
-from bao_backup.flows.catalog.source import SnapshotSource, open_source
+from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
+from bao_backup.flows.catalog.source import SnapshotSource, find_object, open_source
+from bao_backup.flows.catalog.stand_ins import Copies, read_any
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import print_message, quiet_option
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.wiring import identities_in, stopped_by_signals
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -53,6 +56,44 @@ class NamedSnapshot:
         return open_source(self.store, self.stored, context._replace(identities=self.identities), recorder)
 
 
+class Snapshots:
+    """The snapshots that one command reads. Each is looked up once, and a copy stands in for a broken one."""
+
+    def __init__(self, source: ClusterSelection) -> None:
+        self._source = source
+        self._found: dict[str, tuple[SelectedBackups, Copies]] = {}
+        self._copies: list[Copies] = []
+
+    def read(self, work: Callable[[], T]) -> T:
+        """Return what `work` returns. It is repeated if a backup that it opened fails, and has a copy."""
+        return read_any(self._copies, work)
+
+    def open(
+        self, what: str, context: RunContext, *, partly: bool = False
+    ) -> tuple[NamedSnapshot, SnapshotSource]:
+        """Open the file `what`, or else the backup with this key, in `read`. `partly` is as of `Copies`."""
+        context = context._replace(identities=self._identities)
+        if file := _find_file(what, self._source, self._identities):
+            return file, file.source(context)
+        if what not in self._found:
+            self._found[what] = find_copies(self._source, what, context)
+            self._copies.append(self._found[what][1])
+        selected, copies = self._found[what]
+        source = copies.open(lambda copy: copy.source(context), partly=partly)
+        if copies.current.target.name != selected.target_name:
+            selected = selected_at(self._source, selected, copies.current.target)
+        return NamedSnapshot(source.store, source.stored, selected, self._identities), source
+
+    def has_other_targets(self, what: str) -> bool:
+        """Whether a copy may stand in for this open snapshot."""
+        spec = self._found[what][0].spec if what in self._found else None
+        return spec is not None and bool(spec.secondaries) and not self._source.target_name
+
+    @functools.cached_property
+    def _identities(self) -> tuple[object, ...]:
+        return identities_in(self._source.identity_files)
+
+
 @dataclass(frozen=True)
 class OpenSnapshot:
     """A snapshot with a decrypted barrier."""
@@ -63,68 +104,87 @@ class OpenSnapshot:
     reporter: ScopedReporter
 
 
-@dataclass(frozen=True)
 class Opening:
     """How a command opens snapshots: the selected backups and keys."""
 
-    backups: ClusterSelection
-    keys: KeySource
-    quiet: bool
+    def __init__(self, backups: ClusterSelection, keys: KeySource, *, quiet: bool) -> None:
+        self.backups, self.keys, self.quiet = backups, keys, quiet
+        self.snapshots = Snapshots(backups)
+        #: It keeps the keys for another copy: standard input has them only once.
+        self._opener: Callable[[SnapshotSource], Unsealed] | None = None
 
     @contextmanager
-    def open(self, what: str) -> Iterator[OpenSnapshot]:
+    def open(self, what: str, *, listing: bool = False) -> Iterator[OpenSnapshot]:
         """Find a snapshot and open it with the keys. Signals cancel the work inside."""
-        with self.open_all(what) as (opened,):
+        with self.open_all(what, listing=listing) as (opened,):
             yield opened
 
     @contextmanager
-    def open_all(self, *names: str) -> Iterator[tuple[OpenSnapshot, ...]]:
-        """Open several snapshots. Asks for keys again only if the previous ones do not open the next."""
+    def open_all(self, *names: str, listing: bool = False) -> Iterator[tuple[OpenSnapshot, ...]]:
+        """Open several snapshots. Asks for keys again only if the previous ones do not open the next.
+
+        `listing`: the block prints what it finds in a part, so the whole snapshots are verified. That happens
+        afterwards, to show what a damaged backup still has; but first where a copy would repeat the output.
+        """
         with stopped_by_signals() as stop, reporter_for(quiet=self.quiet) as reporter:
             context = RunContext(SystemClock(), stop, reporter)
-            found = find_snapshots(names, self.backups)
-            sources = [named.source(context) for named in found]
-            unsealed = self.keys.unseal_all(sources, stop, reporter)
+
+            def unseal() -> tuple[OpenSnapshot, ...]:
+                found = [self.snapshots.open(name, context, partly=True) for name in names]
+                sources = [source for _, source in found]
+                self._opener = self._opener or self.keys.opener(stop, reporter)
+                unsealed = self.keys.unseal_all(sources, stop, reporter, opener=self._opener)
+                return tuple(
+                    OpenSnapshot(*each, keys, reporter) for each, keys in zip(found, unsealed, strict=True)
+                )
+
+            opened = self.snapshots.read(unseal)
+            verify_first = any(map(self.snapshots.has_other_targets, names))
+            sources = [snapshot.source for snapshot in opened]
+            for source in sources if listing and verify_first else ():
+                verify_listed(source)
             with ExitStack() as stack:
                 for source in sources:
                     stack.enter_context(unless_damaged(source, SecretNotInBackupError, SealUnsupportedError))
-                yield tuple(
-                    OpenSnapshot(*each, reporter) for each in zip(found, sources, unsealed, strict=True)
-                )
+                yield opened
+            for source in sources if listing and not verify_first else ():
+                verify_listed(source)
 
 
 def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options that select backups and keys, and --quiet, as the one argument `opening`."""
+    """Add the options that select backups and keys, and --quiet, as the one argument `opening`.
+
+    The command runs again if a backup fails while it is read, and another target has a copy.
+    """
 
     @functools.wraps(command)
     def with_opening(*, source: ClusterSelection, keys: KeySource, quiet: bool, **options: Any) -> Any:
-        return command(opening=Opening(source, keys, quiet), **options)
+        opening = Opening(source, keys, quiet=quiet)
+        return opening.snapshots.read(lambda: command(opening=opening, **options))
 
     return selection_options(identity_option(keys_options(quiet_option(with_opening))))
 
 
 def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
-    """Find the file `what`, or else the backup with this key (or "latest") in the store."""
-    return find_snapshots([what], source)[0]
+    """Find the file `what`, or else the backup with this key (or "latest"). No copy stands in for it."""
+    identities = identities_in(source.identity_files)
+    if file := _find_file(what, source, identities):
+        return file
+    selected = select_backups(source, key=what, stand_in=False)
+    stored = find_object(selected.store, selected.find_readable(what).key, selected.recorder)
+    return NamedSnapshot(selected.store, stored, selected, identities)
 
 
-def find_snapshots(names: Sequence[str], source: ClusterSelection) -> list[NamedSnapshot]:
-    """Find several snapshots. The document is read and the store is opened once, and not at all for files."""
-    found, selected, identities = [], None, identities_in(source.identity_files)
-    for what in names:
-        if os.path.isfile(what):
-            file = SnapshotFile(Path(what))
-            found.append(NamedSnapshot(file, file.head(str(Path(what))), None, identities))
-            continue
-        if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
-            why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
-            hint = "give an existing file, or a key with the --config or --target of its cluster"
-            raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
-        if selected is None or (selected.listed and source.target is None):  # of several targets
-            selected = select_backups(source, key=what)
-        key = selected.find_readable(what).key
-        found.append(NamedSnapshot(selected.store, selected.store.head(key), selected, identities))
-    return found
+def _find_file(what: str, source: ClusterSelection, identities: tuple[object, ...]) -> NamedSnapshot | None:
+    """The file `what`, or None. Raises ConfigurationError if there is no store to look in, either."""
+    if os.path.isfile(what):
+        file = SnapshotFile(Path(what))
+        return NamedSnapshot(file, file.head(str(Path(what))), None, identities)
+    if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
+        why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
+        hint = "give an existing file, or a key with the --config or --target of its cluster"
+        raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
+    return None
 
 
 def write_statement(

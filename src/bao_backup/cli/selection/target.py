@@ -3,50 +3,48 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from itertools import islice
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.system import SystemClock, read_secret_folder
+from bao_backup.adapters.system import read_secret_folder
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
     load_document,
     load_settings,
     load_settings_of_all,
-    secrets_beside,
 )
+from bao_backup.cli.selection.lookup import lookup_in_document, lookup_of
 from bao_backup.cli.selection.without_document import cluster_of_target
-from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.catalog.others import other_snapshots
-from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
-from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.file_names import absolute_name
-from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_other
+from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.run_context import RunContext
-from bao_backup.ports import Store
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.wiring import read_trusted_keys, store_of, store_of_location, trusted_keys_of
+from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
 
 if TYPE_CHECKING:
-    from bao_backup.flows.catalog.across import Found, Targets
+    from bao_backup.flows.catalog.across import ListedTarget
+    from bao_backup.flows.catalog.lookup import Lookup
+    from bao_backup.flows.catalog.stand_ins import Copies
 
 __all__ = [
     "GIVE",
@@ -54,11 +52,11 @@ __all__ = [
     "SelectedBackups",
     "describe_others",
     "elsewhere",
-    "list_targets",
+    "find_copies",
     "open_target",
     "select_backups",
     "select_every_cluster",
-    "select_everywhere",
+    "selected_at",
     "signing_file_of",
 ]
 
@@ -90,36 +88,15 @@ def select_backups(
     """
     check_together(source)
     tiers = tiers or key in {OLDEST, RANDOM}
-    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     if source.target is None:
-        if source.config is None:
-            settings, spec = load_settings(None, source.cluster, source.secrets, GIVE), None
-        else:
-            settings, spec = load_document(
-                source.config, source.cluster, source.secrets, task, source.target_name
-            )
-        trusted = trusted or trusted_keys_of(settings.trusted_keys)
-        if key not in {"", OLDEST, RANDOM} and spec is not None and spec.secondary_targets:
-            targets = list_targets(source, spec, settings.prefix, trusted, tiers=tiers)
-            found = (
-                targets.newest(stand_in=stand_in) if key == LATEST else targets.named(key, stand_in=stand_in)
-            )
-            if found is not None:
-                damaged = (b.key for t in targets.answered if t.decides for b in t.backups if b.damaged)
-                return replace(_selected_at(source, found, key, tiers=tiers), damaged=tuple(damaged))
-        return SelectedBackups(
-            replace(_opened(settings), tiers=tiers),
-            settings.namespace,
-            settings.name,
-            settings.retention,
-            trusted,
-            signing_file_of(settings),
-            settings,
-            spec=spec,
-        )
+        selected = _of_configuration(source, task, tiers=tiers)
+        lookup = lookup_of(source, selected, tiers=tiers) if key not in {"", OLDEST, RANDOM} else None
+        return _where_found(source, selected, lookup, key, stand_in=stand_in) if lookup else selected
+    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     target = replace(open_target(source), tiers=tiers)
     try:
-        return replace(_find_in_target(source, target), trusted=trusted)
+        with announcing_wait(LogReporter(quiet=not key), lambda: f"{target.location} to list the backups"):
+            return replace(_find_in_target(source, target), trusted=trusted)
     except (ObjectNotFoundError, StorageDeniedError, ConfigurationError):
         namespace, _, name = (source.cluster or "unnamed").rpartition("/")
         empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
@@ -128,60 +105,73 @@ def select_backups(
         raise
 
 
-def list_targets(
-    source: ClusterSelection,
-    spec: BackupSpec,
-    prefix: str,
-    trusted: Sequence[PublicKey],
-    *,
-    tiers: bool = False,
-) -> Targets:
-    """List the primary target and each of `secondaryTargets`."""
-    from bao_backup.flows.catalog.across import Targets
-    from bao_backup.flows.transfer.impatient import open_impatiently
-
-    assert source.config is not None  # noqa: S101 - it has a document
-    secrets, clock = secrets_beside(source.config, source.secrets), SystemClock()
-
-    def opener(name: str) -> Callable[[], Store]:
-        target = spec.at(name).target
-        files = CredentialFiles(
-            folder=f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
+def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: bool) -> SelectedBackups:
+    """The cluster in the primary target, or in that of --target-name."""
+    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+    if source.config is None:
+        settings, spec = load_settings(None, source.cluster, source.secrets, GIVE), None
+    else:
+        settings, spec = load_document(
+            source.config, source.cluster, source.secrets, task, source.target_name
         )
-        location = BackupLocation(target=target, credentials=files, prefix=prefix)
-        return partial(open_impatiently, partial(store_of_location, location), target)
-
-    names = (PRIMARY, *(each.name for each in spec.secondary_targets))
-    context = RunContext(clock, Cancellation(clock), LogReporter())
-    openers = {name: opener(name) for name in names}
-    return Targets(openers, (PRIMARY, *spec.fallback_names), prefix, trusted, context, tiers=tiers)
-
-
-def select_everywhere(source: ClusterSelection) -> list[SelectedBackups]:
-    """One cluster's backups in all of its targets that answer. Each is listed in only one of them."""
-    first = select_backups(source)
-    if first.spec is None or not first.spec.secondary_targets:
-        return [first]
-    targets = list_targets(source, first.spec, first.prefix, first.trusted)
-    if not targets.answered:
-        raise targets.silent[PRIMARY]
-    found = list(targets.each_once())
-    return [
-        replace(
-            select_backups(replace(source, target_name=target.name)),
-            listed=tuple(each.backup for each in found if each.target is target),
-        )
-        for target in targets.answered
-    ]
+    selected = SelectedBackups(
+        replace(_opened(settings), tiers=tiers),
+        settings.namespace,
+        settings.name,
+        settings.retention,
+        trusted or trusted_keys_of(settings.trusted_keys),
+        signing_file_of(settings),
+        settings,
+        spec=spec,
+        target_name=source.target_name or PRIMARY,
+    )
+    return replace(selected, lookup=cache(partial(lookup_in_document, source, selected)))
 
 
-def _selected_at(source: ClusterSelection, found: Found, key: str, *, tiers: bool) -> SelectedBackups:
-    if found.target.name != PRIMARY:
-        print_message(f"the backup is in the target {found.target.name}")
-    listed = found.target.backups
-    if key == LATEST and found.needs_its_key:
-        listed = (found.backup,)
-    return replace(select_backups(replace(source, target_name=found.target.name), tiers=tiers), listed=listed)
+def _where_found(
+    source: ClusterSelection, primary: SelectedBackups, lookup: Lookup, key: str, *, stand_in: bool
+) -> SelectedBackups:
+    """The cluster in the target that has the backup `key`."""
+    copies, targets = lookup.find(key, stand_in=stand_in), lookup.targets
+    if copies is None:
+        return replace(primary, lookup=lambda: lookup)
+    _say_where(copies)
+    deciding = targets.wait_for(targets.deciding) if key == LATEST else ()
+    return replace(
+        selected_at(source, primary, copies.current.target),
+        found={key: copies.current.backup},
+        damaged=tuple(backup.key for target in deciding for backup in target.backups if backup.damaged),
+        lookup=lambda: lookup,
+    )
+
+
+def selected_at(source: ClusterSelection, primary: SelectedBackups, target: ListedTarget) -> SelectedBackups:
+    """The cluster in a target of the lookup, with the listing that the lookup has."""
+    if target.name != primary.target_name:
+        primary = select_backups(replace(source, target_name=target.name), tiers=primary.target.tiers)
+    return replace(primary, listed=target.backups)
+
+
+def _say_where(copies: Copies) -> None:
+    if copies.current is copies.original and copies.current.target.name != PRIMARY:
+        print_message(f"the backup is in the target {copies.current.target.name}")
+
+
+def find_copies(source: ClusterSelection, key: str, context: RunContext) -> tuple[SelectedBackups, Copies]:
+    """The backup `key`, or another tool's snapshot, with the copies that may stand in for it.
+
+    The first value is the cluster in the primary or the picked target. Raises as `select_backups`.
+    """
+    if source.target is not None or key in {OLDEST, RANDOM}:
+        selected = select_backups(source, key=key)
+    else:
+        selected = select_backups(source)
+        if lookup := lookup_of(source, selected, context):
+            if copies := lookup.find(key):
+                _say_where(copies)
+                return selected, copies
+            selected = replace(selected, lookup=lambda: lookup)
+    return selected, selected.only_copy(selected.find_readable(key))
 
 
 def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:

@@ -15,6 +15,7 @@ from bao_backup.core.catalog.names import (
     is_encrypted,
     plain_key,
 )
+from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
@@ -200,7 +201,7 @@ def describe_newer(
     for backup in backups:
         newer = backup.taken > chosen.taken and (before is None or backup.taken <= before)
         if newer and not backup.good and backup.kind not in KINDS_BY_NAME:
-            skipped.setdefault(_fault_of(backup), []).append(backup)
+            skipped.setdefault(describe_fault(backup), []).append(backup)
     return tuple(
         f"{found[0].key} is newer and was passed over: {fault}"
         + (f"; so {'was' if len(found) == 2 else 'were'} {len(found) - 1} more" if len(found) > 1 else "")
@@ -208,7 +209,15 @@ def describe_newer(
     )
 
 
-def _fault_of(backup: StoredBackup) -> str:
+def describe_moved(receipt: Receipt, *, chosen: bool) -> str:
+    """The warning for a moved backup that "latest" chose for lack of another, or passed over."""
+    origin = f"it was moved here from {receipt.moved_from}, so it may be another cluster's"
+    if chosen:
+        return f"{receipt.key} is the latest only because no good backup was made in this folder: {origin}"
+    return f"{receipt.key} is newer and was passed over: {origin}; its name selects it"
+
+
+def describe_fault(backup: StoredBackup) -> str:
     """Why the backup is not good, for people."""
     if backup.lost:
         return "its receipt is there, the backup is not"

@@ -33,7 +33,7 @@ from bao_backup.core.server.auth_methods import AuthMethod, Proof
 
 #: The Secret with the credentials for the safety backup, if it is another one.
 SAFETY_CREDENTIALS_FOLDER = "/etc/bao/backup/safety-credentials"
-#: Has a folder with the credentials of each fallback target.
+#: Has a folder with the credentials of each secondary target.
 FALLBACKS_FOLDER = "/etc/bao/backup/fallbacks"
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_RESTORE_ROLE = "openbao-operator-restore"
@@ -58,7 +58,7 @@ def restore_settings_from_documents(
         raise DocumentError(f"make a Job from the restore {name}", problems)
     safety, backup = safety_target(restore, cluster), cluster.spec.backup
     signs = safety is not None and backup is not None and backup.signing is not None
-    others = _fallbacks(restore, cluster)
+    others = _other_sources(restore, cluster)
     return RestoreSettings(
         namespace=cluster.metadata.namespace,
         name=cluster.metadata.name,
@@ -98,7 +98,7 @@ def _target_of_cluster(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Targ
     return backup.at(name).target if backup and name in backup.target_names else None
 
 
-def _fallbacks(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[OtherSource, ...]:
+def _other_sources(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[OtherSource, ...]:
     """The targets that may have the backup besides the primary one, unless the restore names its source."""
     backup, source = cluster.spec.backup, restore.spec.source
     if backup is None or source.target or source.target_name:
@@ -107,9 +107,9 @@ def _fallbacks(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[OtherS
         OtherSource(
             name=name,
             location=_place(backup.at(name).target, cluster, f"{FALLBACKS_FOLDER}/{name}"),
-            fallback=True,
+            fallback=name in backup.fallback_names,
         )
-        for name in backup.fallback_names
+        for name in backup.target_names[1:]
     )
 
 

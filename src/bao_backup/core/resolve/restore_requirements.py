@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.restore import OpenBaoRestore
@@ -27,7 +28,17 @@ def read_for_restore(document: Mapping[str, object], restore: OpenBaoRestore) ->
     Raises:
         DocumentError: the parts that the restore needs have problems. The error lists all of them.
     """
-    cluster = parse_cluster(_reduced(document, restore), strict=False)
+    source = restore.spec.source
+    if source.target is None and not source.target_name:
+        with suppress(
+            DocumentError
+        ):  # `spec.backup.copy` may have the backup, but must not block the restore
+            return _read(document, restore, with_copy=True)
+    return _read(document, restore, with_copy=source.target_name == COPY)
+
+
+def _read(document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool) -> OpenBaoCluster:
+    cluster = parse_cluster(_reduced(document, restore, with_copy=with_copy), strict=False)
     problems = restore_problems(restore, cluster)
     if problems:
         raise DocumentError(f"restore into {cluster.metadata.namespace}/{cluster.metadata.name}", problems)
@@ -40,7 +51,9 @@ def needs_backup_settings(restore: OpenBaoRestore) -> bool:
     return spec.source.target is None or spec.safety_backup or spec.job_template is None
 
 
-def _reduced(document: Mapping[str, object], restore: OpenBaoRestore) -> Mapping[str, object]:
+def _reduced(
+    document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool
+) -> Mapping[str, object]:
     spec = document.get("spec")
     backup = spec.get("backup") if isinstance(spec, Mapping) else None
     if not isinstance(spec, Mapping) or backup is None:
@@ -53,7 +66,7 @@ def _reduced(document: Mapping[str, object], restore: OpenBaoRestore) -> Mapping
         if isinstance(backup, Mapping):
             # It may name another target, and a fallback may have the newest backup.
             others = ("secondaryTargets",) if restore.spec.source.target is None else ()
-            copy = (COPY,) if restore.spec.source.target_name == COPY else ()
+            copy = (COPY,) if with_copy else ()
             taken = {name: backup[name] for name in (*_TAKEN, *others, *copy) if name in backup}
         reduced["backup"] = {"schedule": _ANY_SCHEDULE, **taken}
     return {**document, "spec": reduced}

@@ -46,18 +46,22 @@ def candidates(
     Raises ObjectNotFoundError, which describes the existing backups.
     """
     everything = sorted(backups, key=age_order, reverse=True)
-    fitting = tuple(
+    if found := fitting(choice, everything):
+        return found
+    raise ObjectNotFoundError(
+        f"find {_describe(choice)} below {prefix}/", _describe_existing(everything, choice)
+    )
+
+
+def fitting(choice: BackupChoice, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+    """As `candidates`, in the order of `backups`. There may be none."""
+    return tuple(
         backup
-        for backup in everything
+        for backup in backups
         if backup.good
         and backup.kind not in KINDS_BY_NAME
         and (choice.before is None or backup.taken <= choice.before)
     )
-    if not fitting:
-        raise ObjectNotFoundError(
-            f"find {_describe(choice)} below {prefix}/", _describe_existing(everything, choice)
-        )
-    return fitting
 
 
 def taken_too_late(choice: BackupChoice, receipt: Receipt) -> bool:

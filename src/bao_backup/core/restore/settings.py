@@ -40,6 +40,11 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     #: Whether it counts for `latest` and `before`.
     fallback: bool = False
 
+    @property
+    def is_mounted_in_job(self) -> bool:
+        """Whether a Job reads it. A dead volume blocks the pod, and only a fallback is worth that risk."""
+        return self.fallback or self.location.target.provider.facts.remote
+
 
 class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Selects a backup by key, latest, before or file, with the values that it must have."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.selection import Selection
@@ -11,6 +11,7 @@ from bao_backup.core.text import count_in_words
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.flows.barrier.history import History, HistoryFlow
+from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.reporter import ScopedReporter
 
@@ -25,21 +26,21 @@ def find_history(  # noqa: PLR0913 - most are named
     context: RunContext,
     prompts: ScopedReporter,
     warn: Callable[[str], None],
-    others: Sequence[SelectedBackups] = (),
+    lookup: Lookup | None = None,
 ) -> History:
     """The history of a path, which begins with its namespace. `prompts` makes room for questions.
 
-    `others` are the cluster's further targets. No two targets list the same backup.
+    With a `lookup`, it covers all of the cluster's targets.
     Raises ObjectNotFoundError if no backup is selected, and as `HistoryFlow.find`.
     """
-    further = [(backup, each) for each in others for backup in each.backups()]
-    every = sorted((*selected.backups(), *(backup for backup, _ in further)), key=age_order, reverse=True)
-    elsewhere = {backup.key: (each.store, each.recorder) for backup, each in further}
+    copies = {each.current.backup.key: each for each in (lookup.each_once(selection) if lookup else ())}
+    listed = [each.current.backup for each in copies.values()] if lookup else selected.backups()
+    every = sorted(listed, key=age_order, reverse=True)
     backups = selection.of(every)
     if not backups:
         doing = f"find backups in {selected.store.location}/{selected.prefix}"
         why = f"none of its {count_in_words(len(every), 'backup')} is selected" if every else "there are none"
         raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")
     unseal = keys.opener(context.cancellation, prompts, ask_again=False)
-    flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn, elsewhere)
+    flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn, copies)
     return flow.find(backups, path, values=values)

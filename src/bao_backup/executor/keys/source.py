@@ -82,14 +82,15 @@ class KeySource:
         stop: Cancellation,
         reporter: ScopedReporter,
         warn: Callable[[str], None] | None = None,
+        opener: Callable[[SnapshotSource], Unsealed] | None = None,
     ) -> list[Unsealed]:
         """Open the backups, and warn of wrong keys. From then on, no other process may read our memory.
 
-        `warn` gets the warnings. Without it, they are printed.
+        `warn` gets the warnings. Without it, they are printed. `opener` is one that has read the keys before.
 
         Raises KeysUnusableError, SealUnsupportedError, ExtraMissingError, and what the flow raises.
         """
-        unseal_one, opened = self.opener(stop, reporter), []
+        unseal_one, opened = opener or self.opener(stop, reporter), []
         for source in sources:
             opened.append(unseal_one(source))
             _warn_of_faults(source, opened[-1].key_checks, warn or partial(_print_warning, reporter))

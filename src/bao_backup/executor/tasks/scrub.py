@@ -54,7 +54,7 @@ def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> Scrub
         selected.store,
         context,
         selected.signing_key,
-        selected.target.target,
+        selected.recorder,
     )
     outcome = scrub(flow, planned)
     whole = any(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)

@@ -46,7 +46,7 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
         selected.store,
         context._replace(identities=request.identities),
         selected.signing_key,
-        selected.target.target,
+        selected.recorder,
     )
 
 

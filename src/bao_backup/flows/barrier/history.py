@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, MountCollector
@@ -34,7 +34,10 @@ from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.read import Readable, read_receipt
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, open_source
+from bao_backup.flows.catalog.stand_ins import Copies, read_any
 from bao_backup.flows.run_context import RunContext
+
+T = TypeVar("T")
 
 _OTHER_KEYS = "for a backup from before a rekey, give the keys of that time, too: key options may be repeated"
 
@@ -82,8 +85,8 @@ class HistoryFlow:
     context: RunContext
     #: Is told of each backup that is not opened, also if the search ends with an error.
     warn: Callable[[str], None]
-    #: By their keys, where the backups are that `store` lacks.
-    elsewhere: Mapping[str, tuple[Readable, Recorder]] = field(default_factory=dict)
+    #: With several targets: by their keys, where the backups are, in place of `store`.
+    copies: Mapping[str, Copies] = field(default_factory=dict)
 
     def find(self, backups: Sequence[StoredBackup], path: str, *, values: bool = False) -> History:
         """The history of a path, which begins with its namespace. `backups`: at least one, newest first.
@@ -94,7 +97,7 @@ class HistoryFlow:
         follower, newest = Follower(path), next((each for each in reversed(every) if each.opened), None)
         if newest is not None and newest.opened is not None:
             with _keeping_error(newest):
-                follower.look_at(*newest.opened)  # so that a moved engine needs no second round
+                self._read(newest, follower.look_at)  # so that a moved engine needs no second round
             self._warn_of(newest)
         while True:
             follower.start_again()
@@ -128,22 +131,49 @@ class HistoryFlow:
 
     def _open(self, backup: _Backup) -> tuple[KeyCheck, ...]:
         """Date and open one backup. Returns the result for each key."""
-        key = backup.stored.key
-        store, recorder = self.elsewhere.get(key, (self.store, self.recorder))
+        copies = self.copies.get(backup.stored.key)
+        return read_any([copies] if copies else [], lambda: self._unseal(backup))
+
+    def _read(self, backup: _Backup, read: Callable[[SnapshotSource, Keyrings], T]) -> T:
+        """Read an open backup. If it fails, open and read its next copy."""
+        copies = self.copies.get(backup.stored.key)
+        first = copies and copies.current
+
+        def attempt() -> T:
+            if copies and copies.current is not first:
+                self._unseal(backup)
+            assert backup.opened is not None  # noqa: S101 - callers pass only open backups
+            return read(*backup.opened)
+
+        return read_any([copies] if copies else [], attempt)
+
+    def _unseal(self, backup: _Backup) -> tuple[KeyCheck, ...]:
+        if copies := self.copies.get(backup.stored.key):
+            source = copies.open(
+                lambda copy: self._source_of(backup, copy.backup, copy.target.store, copy.target.recorder)
+            )
+        else:
+            source = self._source_of(backup, backup.stored, self.store, self.recorder)
+        unsealed = self.unseal(source)
+        backup.opened = _Opened(source, unsealed.keyrings)
+        return unsealed.key_checks
+
+    def _source_of(
+        self, backup: _Backup, copy: StoredBackup, store: Readable, recorder: Recorder
+    ) -> SnapshotSource:
+        key = copy.key
         # The receipt first: it dates the backup even if that is lost.
-        listed = Stored(key=key, size=backup.stored.size, modified=backup.stored.modified)
+        listed = Stored(key=key, size=copy.size, modified=copy.modified)
         source = open_source(store, listed, self.context, recorder)
         backup.times = BackupTimes.of(backup.stored, source.receipt)
         backup.index = source.receipt.snapshot.index if source.receipt else 0
         source = replace(source, stored=store.head(key))
-        if backup.stored.damaged:
+        if copy.damaged:
             hint = "bao-backup verify reads it again; secrets get may still read a single secret"
             raise VerificationError(f"read {source.name}", "it is recorded as damaged", hint=hint)
         if self.trusted:
             signer_of(store, source.receipt or read_receipt(store, key), self.trusted)
-        unsealed = self.unseal(source)
-        backup.opened = _Opened(source, unsealed.keyrings)
-        return unsealed.key_checks
+        return source
 
     def _walk(self, every: list[_Backup], follower: Follower, path: str, *, values: bool) -> History | None:
         """Read the open backups, oldest first. None if that has to begin again."""
@@ -157,7 +187,7 @@ class HistoryFlow:
                     backup.opened.keyrings.aes, self.context.cancellation, values=values
                 )
                 with _keeping_error(backup):
-                    found = follower.read(*backup.opened)
+                    found = self._read(backup, follower.read)
                 self._warn_of(backup)
             if follower.late:
                 return None

@@ -109,6 +109,8 @@ def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationErr
 
 def _way_out(source: SnapshotSource) -> str:
     name = source.stored.key.rpartition("/")[2]
+    if source.recorder and (repair := source.recorder.describe_repair(source.stored.key)):
+        return repair
     return f"repair it with bao-backup copy from a secondary target, or else run bao-backup discard {name}"
 
 

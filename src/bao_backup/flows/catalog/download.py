@@ -7,33 +7,33 @@ from collections.abc import Callable
 from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
+from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.catalog.reading import read_chunks
-from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_object, find_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
 
-def download(
-    store: Store,
-    key: str,
-    write: Callable[[bytes], object],
-    context: RunContext,
-    recorder: Recorder | None = None,
-) -> Contents:
-    """Pass each chunk to `write`. Returns the verified contents.
-
-    The written data is only complete after a normal return. Raises as `read_chunks` otherwise. A backup
-    without a readable receipt is only compared with its own checksums.
-    """
-    stored, missing = store.head(key), f"{key} has no receipt"
+def open_download(
+    store: Readable, key: str, context: RunContext, recorder: Recorder | None = None
+) -> SnapshotSource:
+    """The backup with its receipt. One without a readable receipt is only compared with its own checksums."""
+    stored, missing = find_object(store, key, recorder or Recorder()), f"{key} has no receipt"
     try:
         receipt = find_receipt(store, key)
     except ObjectArchivedError:
         receipt, missing = None, f"warning: the receipt of {key} is archived"
-    source = SnapshotSource(store, stored, context, receipt, recorder)
     if receipt is None:
         context.reporter.report(f"{missing}: proven by its own checksums alone")
-    context.reporter.report(f"reading {source.name}")
+    return SnapshotSource(store, stored, context, receipt, recorder)
+
+
+def download(source: SnapshotSource, write: Callable[[bytes], object]) -> Contents:
+    """Pass each chunk to `write`. Returns the verified contents.
+
+    The written data is only complete after a normal return. Raises as `read_chunks` otherwise.
+    """
+    source.context.reporter.report(f"reading {source.name}")
     reader = ArchiveReader()
     for chunk in read_chunks(source, reader):
         write(chunk)

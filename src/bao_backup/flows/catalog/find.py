@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -12,9 +12,17 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import BACKUP_SUFFIXES
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES, plain_key
 from bao_backup.core.catalog.others import is_backup_key, possible_keys
-from bao_backup.core.catalog.selection import candidates, describe_newer, find_backups, good_backups
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.selection import (
+    candidates,
+    describe_moved,
+    describe_newer,
+    find_backups,
+    good_backups,
+)
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageDeniedError
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
@@ -59,12 +67,56 @@ def find_backup(
         among = f"among {count_in_words(len(backups), 'backup')}"
         why = f"no proven backup {among}" if by_word else f"no backup has this name {among}"
         raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the keys")
-    if len(found) > 1:
+    backup = only_match(found, doing)
+    if backup.damaged:
+        reporter.report(f"warning: {backup.key} is recorded as damaged")
+    return backup
+
+
+def only_match(found: Sequence[StoredBackup], doing: str) -> StoredBackup:
+    """The one backup that a name matches. Raises ConfigurationError if it matches several."""
+    if len({plain_key(backup.key) for backup in found}) > 1:
         names = ", ".join(backup.key.rpartition("/")[2] for backup in found[:3])
         raise ConfigurationError(doing, f"{len(found)} match: {names}", hint="give a longer part of the name")
-    if found[0].damaged:
-        reporter.report(f"warning: {found[0].key} is recorded as damaged")
-    return found[0]
+    # A target may have one backup both plain and encrypted.
+    return next((backup for backup in found if backup.good), found[0])
+
+
+def native_first(
+    store: Readable, backups: Iterable[StoredBackup], warn: Callable[[str], None]
+) -> Iterator[tuple[StoredBackup, Receipt | BaoBackupError]]:
+    """Yield the candidates for "latest", each with its receipt or the error of reading that.
+
+    Moved backups come last, since a prefix may be all that separates two clusters. `warn` is told when the
+    first of them is passed over or yielded.
+    """
+    moved: list[tuple[StoredBackup, Receipt]] = []
+    warned = False
+    for backup in backups:
+        try:
+            receipt = read_receipt(store, backup.key)
+        except (VerificationError, ObjectNotFoundError, ObjectArchivedError, StorageDeniedError) as error:
+            yield backup, error
+            continue
+        if receipt.moved:
+            moved.append((backup, receipt))
+            continue
+        if moved and not warned:
+            warned = True
+            warn(describe_moved(moved[0][1], chosen=False))
+        yield backup, receipt
+    for backup, receipt in moved:
+        warn(describe_moved(receipt, chosen=True))
+        yield backup, receipt
+
+
+def checked_receipt(store: Readable, read: Receipt | BaoBackupError, trusted: Sequence[PublicKey]) -> Receipt:
+    """A receipt from `native_first`. Raises its error, or that of `signer_of` if there are trusted keys."""
+    if isinstance(read, BaoBackupError):
+        raise read
+    if trusted:
+        signer_of(store, read, trusted)
+    return read
 
 
 def complete_key(
@@ -130,11 +182,9 @@ def find_newest(
     It reads no snapshot. Raises StorageError, and ReceiptVersionError for a receipt of a later release.
     """
     refused: list[str] = []
-    for backup in candidates(backups, now):
+    for backup, read in native_first(store, candidates(backups, now), lambda _warning: None):
         try:
-            receipt = read_receipt(store, backup.key)
-            if trusted:
-                signer_of(store, receipt, trusted)
+            receipt = checked_receipt(store, read, trusted)
         except ReceiptVersionError:
             raise
         except ObjectArchivedError:
@@ -164,13 +214,29 @@ def _choose(
         good.reverse()
     elif word == RANDOM:
         random.shuffle(good)
-    found = _first_trusted(store, good, trusted, reporter) if trusted else tuple(good[:1])
-    if word == LATEST:
-        for chosen in found:
-            for warning in (*describe_newer(chosen, backups), describe_fuller(store, chosen, backups)):
-                if warning:
-                    reporter.report(f"warning: {warning}")
+    if word != LATEST:
+        return _first_trusted(store, good, trusted, reporter) if trusted else tuple(good[:1])
+    found = _latest(store, good, trusted, reporter)
+    for chosen in found:
+        for warning in (*describe_newer(chosen, backups), describe_fuller(store, chosen, backups)):
+            if warning:
+                reporter.report(f"warning: {warning}")
     return found
+
+
+def _latest(
+    store: Readable, good: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
+) -> tuple[StoredBackup, ...]:
+    """Without trusted keys, a backup with an unreadable receipt is chosen, too: its reader reports that."""
+    for backup, read in native_first(store, good, lambda warning: reporter.report(f"warning: {warning}")):
+        try:
+            if trusted:
+                checked_receipt(store, read, trusted)
+        except VerificationError as error:
+            reporter.report(f"warning: skipped the backup {backup.key}: {error.why}")
+        else:
+            return (backup,)
+    return ()
 
 
 def _first_trusted(

@@ -57,9 +57,16 @@ def read_chunks(
         StorageError, NotASnapshotError, IdentityError: it was not checked.
     """
     reader = reader or ArchiveReader(counted=False)
-    if needs_identity(source.store, source.stored.key, source.context.identities):
-        yield from _read_decrypted(source, reader, piece)
-        return
+    try:
+        decrypts = needs_identity(source.store, source.stored.key, source.context.identities)
+        yield from (_read_decrypted if decrypts else _read_plain)(source, reader, piece)
+    except (ArchiveError, StoredDiffersError, StorageError, IdentityError) as error:
+        if source.failures is not None:
+            source.failures.append(error)
+        raise
+
+
+def _read_plain(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
     try:
         yield from fed_chunks(stored_chunks(source.store, source.stored, source.context), reader, piece)
         contents = reader.finish()

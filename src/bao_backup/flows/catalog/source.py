@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
@@ -13,6 +13,7 @@ from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.storage.objects import Stored
@@ -28,6 +29,8 @@ class Recorder:
     target: Target | None = None
     #: Loads the key that signs the record. It is called only when there is damage.
     signing_key: Callable[[], SigningKey | None] | None = None
+    #: By a backup's key: which other target has a good copy, and how to repair it from there. May be empty.
+    describe_repair: Callable[[str], str] = lambda _key: ""
 
 
 @dataclass(frozen=True)
@@ -41,6 +44,8 @@ class SnapshotSource:
     #: None for a file, and for an object without a receipt. Neither counts as good, so nothing is recorded.
     receipt: Receipt | None = None
     recorder: Recorder | None = None
+    #: `read_chunks` adds its errors, so that `stand_ins.read_any` knows which copy failed.
+    failures: list[BaoBackupError] | None = field(default=None, compare=False)
 
     @property
     def name(self) -> str:
@@ -58,6 +63,16 @@ class SnapshotSource:
         elif target is not None:
             options = ("--target", format_target_url(target))
         return shlex.join(("bao-backup", name, *options, *arguments))
+
+
+def find_object(store: Readable, key: str, recorder: Recorder) -> Stored:
+    """As `store.head`. The error for a lost backup names the target that still has it."""
+    try:
+        return store.head(key)
+    except ObjectNotFoundError as error:
+        if repair := recorder.describe_repair(key):
+            raise ObjectNotFoundError(error.doing, error.why, hint=repair) from error
+        raise
 
 
 def find_receipt(store: Readable, key: str) -> Receipt | None:

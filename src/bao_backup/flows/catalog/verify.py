@@ -25,7 +25,6 @@ from bao_backup.core.catalog.receipt import (
     encode_receipt,
     identity_of,
 )
-from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.storage import ObjectExistsError, StorageError
 from bao_backup.core.errors.verification import DecryptedDiffersError
@@ -36,7 +35,7 @@ from bao_backup.flows.catalog.attestations import record_reading
 from bao_backup.flows.catalog.damage import WRONG_BYTES, clear_damage, still_bad
 from bao_backup.flows.catalog.read import compare, needs_identity, read_back, read_receipt
 from bao_backup.flows.catalog.reading import check_backup
-from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
+from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_object, find_receipt
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
@@ -102,15 +101,15 @@ class VerifyFlow:
         store: Store,
         context: RunContext,
         signing_key: SigningKey | None = None,
-        target: Target | None = None,
+        recorder: Recorder | None = None,
     ) -> None:
-        """`signing_key` signs what is written beside the backups. `target` is as in `Recorder`."""
+        """`signing_key` signs what is written beside the backups. `recorder` words the next steps."""
         self._namespace = namespace
         self._name = name
         self._store = store
         self._context = context
         self._signing_key = signing_key
-        self._recorder = Recorder(target, lambda: signing_key)
+        self._recorder = replace(recorder or Recorder(), signing_key=lambda: signing_key)
 
     def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Yield a verdict for each backup, as `verdicts_of`."""
@@ -124,7 +123,7 @@ class VerifyFlow:
         """
         store = self._store
         self._context.reporter.report(f"reading {store.location}/{key}")
-        head = store.head(key)
+        head = find_object(store, key, self._recorder)
         receipt = find_receipt(store, key)
         source = SnapshotSource(store, head, self._context, receipt, self._recorder)
         contents = check_backup(source)

@@ -33,6 +33,7 @@ from bao_backup.core.restore.standbys import IF_ANY, forecast, namespace_of_serv
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.blocks import BLOCK
 from bao_backup.flows.catalog.read import Readable
+from bao_backup.flows.catalog.stand_ins import Copies
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.evidence import EvidenceGatherer
 from bao_backup.flows.restore.neighbours import Neighbours
@@ -59,12 +60,14 @@ class RestoreFlow:
         retry: how often and how long to try.
         signing_key: signs the safety backup.
         trusted: with any key here, only a backup that one of them signed is restored.
+        copies: the backup as the lookup among several targets found it.
+        lookup_warnings: those of that lookup, which adds more while the copies are read.
     """
 
     #: The size of the blocks in which the sent data is compared with the verified data.
     block: ClassVar[int] = BLOCK
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - all are named
         self,
         settings: RestoreSettings,
         *,
@@ -75,16 +78,24 @@ class RestoreFlow:
         retry: RestoreRetryPolicy | None = None,
         signing_key: SigningKey | None = None,
         trusted: Sequence[PublicKey] = (),
+        copies: Copies | None = None,
+        lookup_warnings: Sequence[str] = (),
     ) -> None:
         self._settings = settings
-        self._backup_store = source
+        self._lookup_warnings = lookup_warnings
         self._context = context
         self._server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
         self._safety = SafetyBackup(
             settings, safety, server=self._server, context=context, signing_key=signing_key
         )
         self._source = BackupSource(
-            settings, source, context, trusted=trusted, signing_key=signing_key, block=self.block
+            settings,
+            source,
+            context,
+            trusted=trusted,
+            signing_key=signing_key,
+            copies=copies,
+            block=self.block,
         )
         self._submission = Submission(settings, self._server, self._source, context)
         self._doing = f"restore {settings.namespace}/{settings.name}"
@@ -98,7 +109,7 @@ class RestoreFlow:
     @property
     def warnings(self) -> tuple[str, ...]:
         """The warnings so far."""
-        return tuple(dict.fromkeys((*self._warnings, *self._safety.warnings)))
+        return tuple(dict.fromkeys((*self._lookup_warnings, *self._warnings, *self._safety.warnings)))
 
     @property
     def safety_key(self) -> str:
@@ -194,13 +205,13 @@ class RestoreFlow:
         longest = self._server.retry_policy.settling(proposal.contents.meta.size)
         now = self._context.clock.now()
         neighbours = Neighbours(
-            self._backup_store, proposal.stored.key, self.safety_key, now, self._context.identities
+            self._source.store, proposal.stored.key, self.safety_key, now, self._context.identities
         )
         try:
             submitted = self._submission.submit(proposal, watch_seconds=longest)
         except StoredDiffersError as error:
             raise self._source.explain(error) from error
-        backup = StoredSnapshot(self._backup_store, proposal.stored, self._context.identities)
+        backup = StoredSnapshot(self._source.store, proposal.stored, self._context.identities)
         try:
             found = watch_until_known(
                 f"restore {proposal.location} to {submitted.leader.address}",

@@ -27,6 +27,7 @@ from bao_backup.core.errors.verification import (
 from bao_backup.core.restore.backup_choice import (
     candidates,
     check_backup_choice,
+    fitting,
     is_in_folder,
     taken_later_error,
     taken_too_late,
@@ -39,12 +40,14 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.damage import recorded_damage
-from bao_backup.flows.catalog.find import complete_key
+from bao_backup.flows.catalog.find import checked_receipt, complete_key, native_first
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
+from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.read import Readable, read_receipt, snapshot_chunks
 from bao_backup.flows.catalog.reading import read_chunks, read_contents
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
+from bao_backup.flows.catalog.stand_ins import Copies, Found, read_any
 from bao_backup.flows.run_context import RunContext
 
 #: How many receipts are read at most to find a backup of the server's own cluster.
@@ -75,6 +78,7 @@ class BackupSource:
         context: of the run.
         trusted: with any key here, only a backup that one of them signed counts.
         signing_key: signs a record of damage.
+        copies: the backup as the lookup among several targets found it, in place of a search in `source`.
         block: the size of the blocks in which the two readings are compared, in bytes.
     """
 
@@ -86,8 +90,10 @@ class BackupSource:
         *,
         trusted: Sequence[PublicKey] = (),
         signing_key: SigningKey | None = None,
+        copies: Copies | None = None,
         block: int = BLOCK,
     ) -> None:
+        self._copies = copies
         self._trusted = trusted
         self._signing_key = signing_key
         self._block = block
@@ -101,6 +107,11 @@ class BackupSource:
         self._warnings: list[str] = []
         self._verified: SnapshotSource | None = None
 
+    @property
+    def store(self) -> Readable:
+        """Where the backup is read. After `prove`, that is the target of the copy that was whole."""
+        return self._source
+
     def prove(self) -> ProvenBackup:
         """Find and verify the backup.
 
@@ -108,11 +119,9 @@ class BackupSource:
         have the expected values).
         """
         check_backup_choice(self._settings)
-        key, receipt = self._resolve()
-        stored = self._source.head(key)
-        location = self._location(key)
-        self._context.reporter.report(f"verifying {location}")
-        contents = self._read(stored, receipt)
+        source, contents = read_any([self._copies] if self._copies else [], self._read)
+        stored, receipt = source.stored, source.receipt
+        key, location = stored.key, self._location(stored.key)
         check_expected(location, self._settings.choice, contents, receipt)
         place = self._settings.source
         own = place is not None and is_in_folder(key, place.prefix)
@@ -140,10 +149,11 @@ class BackupSource:
         if not other or not cluster_id or other == cluster_id:
             return ()
         third = ""
-        backups = catalogue(self._source.list(place.prefix), place.prefix)
-        for each in candidates(choice, place.prefix, backups)[:_READ_OF_OTHERS]:
+        home = self._copies.original.target.store if self._copies else self._source
+        backups = catalogue(home.list(place.prefix), place.prefix)
+        for each in fitting(choice, backups)[:_READ_OF_OTHERS]:
             try:
-                found = read_receipt(self._source, each.key).cluster.id
+                found = read_receipt(home, each.key).cluster.id
             except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
                 continue
             if found == cluster_id:
@@ -168,17 +178,39 @@ class BackupSource:
     def _location(self, key: str) -> str:
         return f"{self._source.location}/{key}" if not self._settings.choice.file else key
 
-    def _read(self, stored: Stored, receipt: Receipt | None) -> Contents:
-        """Verify the object, and store the digests that a second reading is compared with."""
+    def _open(self) -> SnapshotSource:
+        if self._copies is not None:
+            return self._copies.open(self._open_copy)
         place = self._settings.source
+        where = self._source.location or self._settings.choice.file
+        with announcing_wait(self._context.reporter, lambda: f"{where} to find the backup"):
+            key, receipt = self._resolve()
+            stored = self._source.head(key)
         recorder = Recorder(place.target if place else None, lambda: self._signing_key)
-        source = SnapshotSource(self._source, stored, self._context, receipt, recorder)
+        return SnapshotSource(self._source, stored, self._context, receipt, recorder)
+
+    def _open_copy(self, copy: Found) -> SnapshotSource:
+        self._source, key = copy.target.store, copy.backup.key
+        if self._settings.choice.key:
+            receipt = self._receipt_of(key)
+        else:  # the lookup has checked the signature; an archived receipt raises here
+            receipt = copy.receipt or read_receipt(self._source, key)
+        return SnapshotSource(
+            self._source, self._source.head(key), self._context, receipt, copy.target.recorder
+        )
+
+    def _read(self) -> tuple[SnapshotSource, Contents]:
+        """Verify the object, and store the digests that a second reading is compared with."""
+        source = self._open()
+        self._context.reporter.report(f"verifying {self._location(source.stored.key)}")
         blocks, reader = Blocks(self._block), ArchiveReader()
         self._sums = [block.sum for chunk in read_chunks(source, reader) for block in blocks.feed(chunk)]
         self._verified = source
-        if receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
+        if source.receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
             self._warn_of_damage(source)
-        return reader.finish()
+            if source.receipt.moved:
+                self._warnings.append(f"it was moved here from {source.receipt.moved_from}")
+        return source, reader.finish()
 
     def _warn_of_damage(self, source: SnapshotSource) -> None:
         """Whole bytes do not rule out what `prove` or a drill found."""
@@ -288,12 +320,13 @@ class BackupSource:
         """
         choice, damaged = self._settings.choice, list[BaoBackupError]()
         backups = catalogue(self._source.list(place.prefix), place.prefix)
-        for backup in candidates(choice, place.prefix, backups):
+        newest_first = candidates(choice, place.prefix, backups)
+        for backup, read in native_first(self._source, newest_first, self._warnings.append):
             try:
-                if self._trusted:
-                    receipt = self._signed_receipt(backup.key)
+                if self._trusted and isinstance(read, BaoBackupError):
+                    receipt = self._signed_receipt(backup.key)  # it words the error as one of trust
                 else:
-                    receipt = read_receipt(self._source, backup.key)
+                    receipt = checked_receipt(self._source, read, self._trusted)
             except ReceiptVersionError:
                 raise
             except ObjectArchivedError as error:  # an older backup is not what was asked for

@@ -63,12 +63,12 @@ def backup(of, target=""):
     return run_objects(of, replace(run_of(of), target=target), OPTIONS)
 
 
-def restore(**source):
+def restore(secondary=SECONDARY, **source):
     """The objects of a restore of the latest backup."""
     changes = {"spec.source": {"latest": True, **source}, "spec.tokenSecretRef.name": "restorer"}
     return restore_objects(
         parse_restore(restore_document(changes | {"metadata.uid": "2"}), strict=True),
-        cluster(),
+        cluster(secondary),
         "restore-back",
         OPTIONS,
     )
@@ -105,15 +105,24 @@ def test_a_task_has_the_targets_that_it_works_on(task, target, needs):
     assert objects._replace(job=None) == backup(cluster())._replace(job=None)
 
 
-def test_a_restore_asks_the_trusted_targets():
+def test_a_restore_asks_the_other_targets():
     """Each has its keys where the settings say."""
     objects = restore()
-    assert mounted(objects) == {"restorer", "first", "near-keys", "disk"}
+    assert mounted(objects) == {"restorer", "first", "near-keys", "disk", "far-keys"}
     (container,) = objects.job["spec"]["template"]["spec"]["containers"]
     settings = from_environment({each["name"]: each.get("value", "") for each in container["env"]})
-    near, disk = settings.other_sources
+    near, disk, far = settings.other_sources
     assert near.location.credentials.folder in {each["mountPath"] for each in container["volumeMounts"]}
     assert (disk.name, settings.unattended) == ("disk", True)
+    assert (near.fallback, far.fallback) == (True, False)
+
+
+def test_a_target_that_only_has_copies_blocks_no_restore():
+    """Its Secret may be missing, and its volume is not mounted."""
+    objects = restore([{**each, "fallback": each["name"] == "near"} for each in SECONDARY])
+    assert mounted(objects) == {"restorer", "first", "near-keys", "far-keys"}
+    secrets = (each.get("secret", {}) for each in objects.job["spec"]["template"]["spec"]["volumes"])
+    assert [each["secretName"] for each in secrets if each.get("optional")] == ["far-keys"]
 
 
 def test_a_restore_that_names_a_target_needs_no_other():

@@ -58,7 +58,8 @@ def mounted(work: JobWork) -> tuple[MountedVolume, ...]:
             found.append(_secret("unseal", work.drill.unseal_secret, IN_POD.unseal))
     for each in work.targets:
         if each.credentials.folder:
-            found.append(_secret(each.volume, each.target.credentials_secret, each.credentials.folder))
+            secret, folder = each.target.credentials_secret, each.credentials.folder
+            found.append(_secret(each.volume, secret, folder, optional=each.optional))
         if each.credentials.role_token:
             found.append(_token("aws-token", AWS_AUDIENCE, each.credentials.role_token))
     return tuple({mounted.folder: mounted for mounted in reversed(found)}.values())[::-1]
@@ -89,8 +90,9 @@ def _login_secret(work: JobWork) -> str:
     return work.login_secret
 
 
-def _secret(name: str, secret: str, folder: str) -> MountedVolume:
-    source = {"secret": {"secretName": secret, "defaultMode": SECRET_MODE}}
+def _secret(name: str, secret: str, folder: str, *, optional: bool = False) -> MountedVolume:
+    may_lack = {"optional": True} if optional else {}
+    source = {"secret": {"secretName": secret, "defaultMode": SECRET_MODE, **may_lack}}
     return MountedVolume(f"{OWN_VOLUME}{name}", source, folder)
 
 

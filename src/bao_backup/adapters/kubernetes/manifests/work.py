@@ -44,6 +44,8 @@ class MountedTarget(NamedTuple):
     volume: str
     target: Target
     credentials: CredentialFiles
+    #: Whether the pod starts without its Secret.
+    optional: bool = False
 
 
 class DrillServerWork(NamedTuple):
@@ -196,10 +198,19 @@ def work_of_restore(
     A restore may use two AWS roles, so the settings name them, and not a variable.
     """
     places = {"credentials": settings.source, "safety-credentials": settings.safety}
-    places |= {f"fallback-{each.name}": each.location for each in settings.other_sources}
     targets = [
         MountedTarget(name, place.target, place.credentials) for name, place in places.items() if place
     ]
+    targets += (
+        MountedTarget(
+            f"fallback-{other.name}",
+            other.location.target,
+            other.location.credentials,
+            optional=not other.fallback,
+        )
+        for other in settings.other_sources
+        if other.is_mounted_in_job
+    )
     backup = cluster.spec.backup
     about = {names.RESTORE_NAME: restore.metadata.name, names.RESTORE_UID: restore.metadata.uid}
     return JobWork(

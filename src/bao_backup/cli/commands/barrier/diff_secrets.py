@@ -17,7 +17,6 @@ from bao_backup.core.recovery.names import has_names
 from bao_backup.flows.barrier.compare import ComparedBackup, Difference, SecretSummary, compare_secrets
 from bao_backup.flows.barrier.secrets import is_below
 from bao_backup.flows.barrier.spill import Repeatable
-from bao_backup.flows.catalog.reading import verify_listed
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
 from bao_backup.terminal.output import output_option, print_message
 
@@ -44,7 +43,7 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
     It compares what `secrets list` shows. Of keys, CAs, connections and roles it never prints a value.
     """
     path = path.lstrip("/")
-    with opening.open_all(old, new) as opened:
+    with opening.open_all(old, new, listing=True) as opened:
         sides = [ComparedBackup(each.source, each.unsealed.keyrings) for each in opened]
         differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
         now = opened[0].source.context.clock.now()
@@ -60,8 +59,6 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
         report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
         if not known:
             raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
-        for each in opened:
-            verify_listed(each.source)
 
 
 def _has_engine(sides: Sequence[ComparedBackup], path: str) -> bool:

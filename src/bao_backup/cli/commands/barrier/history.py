@@ -10,9 +10,10 @@ import click
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.barrier.text import value_text
 from bao_backup.cli.selection.backups import time_options
+from bao_backup.cli.selection.lookup import lookup_of
 from bao_backup.cli.selection.secret import namespace_option
 from bao_backup.cli.selection.snapshot import Opening, opening_options
-from bao_backup.cli.selection.target import select_everywhere
+from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line, printable
@@ -57,7 +58,7 @@ def history_command(
     opened backups. Backups that cannot be opened are named. Policies are below sys/policies/acl/.
     """
     path = namespace + path.lstrip("/")
-    selected, *others = select_everywhere(opening.backups)
+    selected = select_backups(opening.backups)
     with stopped_by_signals() as stop, reporter_for(quiet=opening.quiet) as reporter:
 
         def warn(warning: str) -> None:
@@ -74,7 +75,7 @@ def history_command(
             context=context,
             prompts=reporter,
             warn=warn,
-            others=others,
+            lookup=lookup_of(opening.backups, selected, context),
         )
     if output == "json":
         before = {"path": path, "backups": history.backups, "notOpened": history.not_opened}

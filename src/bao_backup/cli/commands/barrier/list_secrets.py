@@ -16,7 +16,6 @@ from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.flows.barrier.listing import ListedSecret, list_entries, list_secrets
 from bao_backup.flows.barrier.secrets import read_mounts
-from bao_backup.flows.catalog.reading import verify_listed
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table
 
@@ -49,7 +48,7 @@ def list_command(
     Without PATH, list the engines: of the selected namespace, or else of all. With --raw, also list the
     auth methods, and the areas by which `diff` and warnings name them.
     """
-    with opening.open(what) as opened:
+    with opening.open(what, listing=True) as opened:
         snapshot, keyrings, gaps = opened.source, opened.unsealed.keyrings, Gaps()
         if path.strip("/"):
             mount, below = find_engine(opened, namespace, path, raw=raw, values=False)
@@ -63,7 +62,6 @@ def list_command(
             with opened.reporter.aside():
                 _print_mounts(mounts, output, raw=raw)
         report_gaps([(opened, gaps)])
-        verify_listed(snapshot)
 
 
 def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps, *, raw: bool) -> list[Mount]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
+from itertools import islice
 from typing import Any, NamedTuple
 
 import click
@@ -16,14 +17,13 @@ from bao_backup.cli.commands.catalog.others import list_others
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
-    check_together,
-    load_document,
     selection_options,
 )
+from bao_backup.cli.selection.lookup import lookup_of
 from bao_backup.cli.selection.target import (
+    SelectedBackups,
     describe_others,
     elsewhere,
-    list_targets,
     open_target,
     select_backups,
 )
@@ -31,14 +31,17 @@ from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import parse_attestation_key, plain_key
-from bao_backup.core.catalog.selection import Selection, of_one_slot
+from bao_backup.core.catalog.selection import Selection, good_backups, of_one_slot
 from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
-from bao_backup.flows.catalog.across import Targets
+from bao_backup.flows.catalog.find import LATEST, native_first
+from bao_backup.flows.catalog.long_wait import announcing_wait
+from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.catalog.sharing import describe_sharing
+from bao_backup.ports import Store
 from bao_backup.terminal.output import (
     output_option,
     print_json,
@@ -47,6 +50,7 @@ from bao_backup.terminal.output import (
     print_table,
     write_out,
 )
+from bao_backup.terminal.progress import LogReporter
 
 key_argument = click.argument("key")
 
@@ -145,17 +149,13 @@ def list_command(  # noqa: PLR0913 - one for each option
 
 
 def _list_one(source: ClusterSelection, selection: Selection, output: str) -> None:
-    check_together(source)
-    if source.config is not None and source.target is None and not source.target_name:
-        settings, spec = load_document(source.config, source.cluster, source.secrets)
-        if spec is not None and spec.secondary_targets:
-            _list_across(
-                list_targets(source, spec, settings.prefix, (), tiers=True), settings, selection, output
-            )
-            return
     selected = select_backups(source, tiers=True)
-    every = selected.backups()
-    backups = selection.of(every)
+    if lookup := lookup_of(source, selected, tiers=True):
+        _list_across(lookup, selected, selection, output)
+        return
+    with announcing_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
+        every = selected.backups()
+    backups = _selected_of(every, selection, selected.store)
     if sharing := describe_sharing(selected.store, of_one_slot(every)):
         print_message(f"warning: {sharing}")
     if not every and (others := describe_others(selected.target)):
@@ -171,29 +171,46 @@ def _list_one(source: ClusterSelection, selection: Selection, output: str) -> No
         print_message(f"{count} archived: bao-backup download KEY prints the command that thaws one")
 
 
-def _list_across(targets: Targets, settings: RunSettings, selection: Selection, output: str) -> None:
+def _selected_of(every: Sequence[StoredBackup], selection: Selection, store: Store) -> Sequence[StoredBackup]:
+    """The selected backups. Only --latest reads receipts, since they tell which backups were moved."""
+    if not selection.latest:
+        return selection.of(every)
+    good = good_backups(filter(selection.wants, every), any_class=selection.kind is not None)
+    found = native_first(store, good, lambda warning: print_message(one_line(f"warning: {warning}")))
+    return [backup for backup, _ in islice(found, 1)]
+
+
+def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str) -> None:
     """Each backup once, as the first target that has it knows it, with the state of each copy."""
-    if not targets.answered:
+    targets = lookup.targets
+    # Plain --latest is the backup that other commands call so, and waits only for the targets they wait for.
+    is_latest = selection == Selection(latest=True)
+    newest = lookup.newest() if is_latest else None
+    answered = targets.wait_for(targets.deciding if newest else targets.names)
+    answered += targets.within_grace(targets.others) if newest else []
+    if not answered:
         raise targets.silent[PRIMARY]
-    now, signed_only = datetime.now(UTC), bool(settings.trusted_keys)
+    if is_latest and newest is None and (holder := lookup.describe_holder(LATEST, PRIMARY)):
+        print_message(f"neither the primary target nor a fallback has a good backup, but {holder}")
+    now, signed_only = datetime.now(UTC), bool(selected.trusted)
     copies: dict[str, dict[str, StoredBackup]] = {}
-    for target in targets.answered:
+    for target in answered:
         for backup in target.backups:
             there = copies.setdefault(plain_key(backup.key), {})
             if backup.good or target.name not in there:
                 there[target.name] = backup
     if selection.latest:
-        deciding = {each.name for each in targets.answered if each.decides}
+        deciding = {each.name for each in answered if each.decides}
         copies = {key: each for key, each in copies.items() if deciding & each.keys()}
     every = sorted((next(iter(each.values())) for each in copies.values()), key=age_order, reverse=True)
-    backups = selection.of(every)
+    backups = selection.of(every) if not is_latest else (newest.current.backup,) if newest else ()
     if output == "json":
         entries = [
             msgspec.to_builtins(backup)
             | {"targets": {name: {"good": each.good} for name, each in copies[plain_key(backup.key)].items()}}
             for backup in backups
         ]
-        listing = _as_json(targets.answered[0].store.location, settings.prefix, backups, entries)
+        listing = _as_json(answered[0].store.location, selected.prefix, backups, entries)
         print_json(listing | {"silentTargets": list(targets.silent)})
         return
     rows = [
@@ -208,7 +225,7 @@ def _list_across(targets: Targets, settings: RunSettings, selection: Selection, 
         for row in _rows(backups, signed_only=signed_only)
     ]
     print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
-    print_message(f"{_count(backups)} in {count_in_words(len(targets.answered), 'target')}, {_size(backups)}")
+    print_message(f"{_count(backups)} in {count_in_words(len(answered), 'target')}, {_size(backups)}")
     _tell_left_out(len(every) - len(backups))
 
 

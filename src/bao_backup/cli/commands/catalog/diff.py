@@ -7,7 +7,7 @@ import click
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
-from bao_backup.cli.selection.snapshot import find_snapshots
+from bao_backup.cli.selection.snapshot import Snapshots
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
 from bao_backup.core.text import count_in_words, size_in_words
@@ -56,8 +56,13 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
     """
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
-        sources = [found.source(context) for found in find_snapshots((first, second), source)]
-        before, after = map(_read, sources)
+        snapshots = Snapshots(source)
+
+        def read_both() -> tuple[list[SnapshotSource], list[_Side]]:
+            sources = [snapshots.open(what, context)[1] for what in (first, second)]
+            return sources, list(map(_read, sources))
+
+        sources, (before, after) = snapshots.read(read_both)
     if unread := dict.fromkeys(each.stored.key.rpartition("/")[2] for each in sources if each.receipt):
         print_message(f"only the receipt of {' and '.join(unread)} is read: bao-backup verify reads a backup")
     changes = area_changes(before.inventory, after.inventory)

@@ -11,9 +11,10 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
-from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.target import find_copies, select_backups
 from bao_backup.core.text import size_in_words
-from bao_backup.flows.catalog.download import download, download_unverified
+from bao_backup.executor.download import download_to
+from bao_backup.flows.catalog.download import download_unverified
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import output_option, print_result, quiet_option
 from bao_backup.terminal.progress import reporter_for
@@ -56,17 +57,19 @@ def download_command(
     FILE appears only after the whole backup is verified.
     """
     check_new_file(file, overwrite=overwrite, option="--overwrite")
-    selected = select_backups(source, key=key)
-    key = selected.find_readable(key).key
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
-        with new_file(file, overwrite=overwrite) as (out, _):
-            if unverified:
+        if unverified:  # nothing would show that a copy has the same bytes
+            selected = select_backups(source, key=key, stand_in=False)
+            key = selected.find_readable(key).key
+            with new_file(file, overwrite=overwrite) as (out, _):
                 size = download_unverified(selected.store, key, out.write, context)
-                sha256, summary = None, "not checked"
-            else:
-                contents = download(selected.store, key, out.write, context, selected.recorder)
-                size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, proven"
+            sha256, summary = None, "not checked"
+        else:
+            copies = find_copies(source, key, context)[1]
+            contents = download_to(file, copies, context, overwrite=overwrite)
+            key = copies.current.backup.key
+            size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, proven"
     fields = {
         "key": key,
         "file": click.format_filename(file),

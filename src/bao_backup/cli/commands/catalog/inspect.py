@@ -10,7 +10,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.catalogue import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
-from bao_backup.cli.selection.snapshot import find_snapshot
+from bao_backup.cli.selection.snapshot import Snapshots
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.text import size_in_words
@@ -53,13 +53,11 @@ def inspect_command(
     FILE|KEY is a file on this machine, or a backup's key (or "latest") in the store.
     """
     with ExitStack() as stack:
-        listed = stack.enter_context(KeyList()) if keys else None
-        reader = ArchiveReader(on_key=listed.note if listed else None)
-        contents = _prove(reader, what, source, quiet=quiet)
+        contents, listed = _prove(what, source, stack, keys=keys, quiet=quiet)
         if output == "json":
             (listed.print_json if listed else print_json)({"contents": contents})
             return
-        print_pairs((("size", size_in_words(reader.size)), ("sha256", contents.sha256), ("proof", "whole")))
+        print_pairs((("size", size_in_words(contents.size)), ("sha256", contents.sha256), ("proof", "whole")))
         write_out("")
         print_contents(contents.meta, contents.inventory)
         if listed:
@@ -67,7 +65,15 @@ def inspect_command(
             listed.print_table()
 
 
-def _prove(reader: ArchiveReader, what: str, source: ClusterSelection, *, quiet: bool) -> Contents:
+def _prove(
+    what: str, source: ClusterSelection, stack: ExitStack, *, keys: bool, quiet: bool
+) -> tuple[Contents, KeyList | None]:
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
-        context = RunContext(SystemClock(), stop, reporter)
-        return read_contents(find_snapshot(what, source).source(context), reader)
+        context, snapshots = RunContext(SystemClock(), stop, reporter), Snapshots(source)
+
+        def attempt() -> tuple[Contents, KeyList | None]:
+            listed = stack.enter_context(KeyList()) if keys else None
+            reader = ArchiveReader(on_key=listed.note if listed else None)
+            return read_contents(snapshots.open(what, context)[1], reader), listed
+
+        return snapshots.read(attempt)

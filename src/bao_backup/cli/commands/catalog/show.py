@@ -22,6 +22,7 @@ from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
+from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.catalog.holds.read import holds_of, read_release
 from bao_backup.flows.catalog.key_proof import find_last_opening
 from bao_backup.flows.catalog.read import read_receipt
@@ -52,13 +53,14 @@ Examples:
 @key_argument
 def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     """Show the receipt of the backup KEY: a full key, its last part, its short id, or "latest"."""
-    selected = select_backups(source, key="" if source.target else key, tiers=True, stand_in=False)
+    selected = select_backups(source, key="" if source.target else key, tiers=True, stand_in=key == LATEST)
     backup = selected.find(key)
     if not backup.proven and not backup.damaged:
         raise ObjectNotFoundError(
             f"read the receipt of {backup.key}",
             "the backup has no receipt, so it is unproven",
-            hint=f"bao-backup verify {backup.key.rpartition('/')[2]} verifies it and writes its receipt",
+            hint=selected.describe_holder(backup.key)
+            or f"bao-backup verify {backup.key.rpartition('/')[2]} verifies it and writes its receipt",
         )
     receipt = read_receipt(selected.store, backup.key)
     backups = selected.backups()
@@ -74,6 +76,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     print_pairs(
         (
             ("key", receipt.key),
+            ("moved from", str(receipt.moved_from) if receipt.moved else ""),
             ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
             ("sha256", receipt.sha256),
             *(("encrypted to", each) for each in receipt.recipients),

@@ -20,6 +20,7 @@ from bao_backup.cli.commands.restore.text import (
     proposal_in_words,
     way_back,
 )
+from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import (
     DOING,
@@ -28,12 +29,17 @@ from bao_backup.cli.selection.restore import (
     settings_of,
     with_server_of_shell,
 )
-from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.restore import RestoreOutcome
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.advice import Advice
+from bao_backup.flows.catalog.find import LATEST
 from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
@@ -53,6 +59,10 @@ class PersonOrder(RestoreOrder):
     proposal: Proposal | None = field(default=None, repr=False)
     seen: tuple[str, ...] = ()
     locks: RestoreLocks | None = field(default=None, repr=False)
+
+    @property
+    def advice(self) -> Advice:
+        return advice_for(self.source)
 
     def load(self) -> RestoreSettings:
         check_choice(self.choice)
@@ -128,8 +138,23 @@ class PersonOrder(RestoreOrder):
             before = self.proposal.leader.cluster_name if self.proposal is not None else ""
             return may_be_new_in_words(error, before, safety_key, back, asks)
         if not safety_key:
-            return []
+            return self._other_target(error)
         return [f"nothing was restored; the safety backup is {safety_key}"]
+
+    def _other_target(self, error: BaoBackupError | None) -> list[str]:
+        """Which target has the backup that could not be read from the one of --target-name."""
+        unreadable = isinstance(error, StorageError | ArchiveError | StoredDiffersError)
+        if (
+            self.settings is None
+            or self.proposal
+            or self.choice.file
+            or not (self.source.target_name and unreadable)
+        ):
+            return []
+        choice = self.settings.choice
+        key = choice.key.rpartition("/")[2] or LATEST
+        holder = select_backups(self.source).describe_holder(key, choice.before)
+        return [f"next: {holder}"] if holder else []
 
 
 def _check_files(choice: RestoreChoice) -> None:

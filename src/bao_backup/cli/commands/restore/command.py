@@ -223,7 +223,7 @@ def restore_command(
             reporter=reporter,
             agree=lambda proposal, stop: order.agree(proposal, stop, reporter),
             hold=order.hold,
-            ports=RestorePorts(retry=retry),
+            ports=RestorePorts(retry=retry, advice=order.advice),
             last=True,
         )
     for warning in ended.result.warnings:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from bao_backup.adapters.system import SystemClock
+from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import (
@@ -22,7 +23,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.standby_check import Freshness
 from bao_backup.core.restore.standbys import headline, restart_steps
 from bao_backup.executor.restore import RestorePorts, stores_of
-from bao_backup.executor.sources import with_source
+from bao_backup.executor.sources import locate
 from bao_backup.flows.restore.find_out import find_out as compare
 from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
@@ -53,7 +54,10 @@ def find_out(
     with reporter_for() as reporter, stopped_by_signals() as stop:
         stop.limit(deadline_of(choice).total_seconds(), "--deadline")
         context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
-        settings = with_source(settings, lambda place: ports.store(place, os.environ), context, former)
+        located = locate(
+            settings, lambda place: ports.store(place, os.environ), context, advice_for(source), former
+        )
+        settings = located.by_key()
         there, safety = stores_of(settings, os.environ, ports)
         found = compare(
             settings,
@@ -65,7 +69,7 @@ def find_out(
             trusted=trusted_keys_of(settings.trusted_keys),
             retry=retry,
         )
-    for warning in found.warnings:
+    for warning in (*located.warnings, *found.warnings):
         print_message(f"warning: {warning}")
     if output == "json":
         print_json(found)

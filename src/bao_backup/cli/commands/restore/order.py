@@ -11,6 +11,7 @@ from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings, from_environment
 from bao_backup.executor.restore import RestoreOutcome
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.terminal.reporter import ScopedReporter
 
 
@@ -19,6 +20,11 @@ class RestoreOrder(ABC):
 
     #: The warnings that a person has confirmed. They are not repeated.
     seen: tuple[str, ...] = ()
+
+    @property
+    def advice(self) -> Advice:
+        """Words the way to another target."""
+        return DocumentAdvice()
 
     @abstractmethod
     def load(self) -> RestoreSettings:

@@ -1,0 +1,86 @@
+"""The further targets of a catalogue, and the lookup among all of them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.restore.settings import BackupLocation, OtherSource
+from bao_backup.flows.catalog.across import NamedTarget, Targets
+from bao_backup.flows.catalog.lookup import Lookup
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Store
+
+
+class OpenPlace(NamedTuple):
+    """A cluster's folder in a target, with the open store."""
+
+    location: BackupLocation
+    store: Store
+
+
+class ProgramAdvice:
+    """The `Advice` for a program."""
+
+    def read_from(self, target: str) -> str:
+        """As of Advice."""
+        return f"to read it there, use the catalogue of the target {target}"
+
+    def repair(self, backup: StoredBackup, source: str, into: str) -> str:  # noqa: ARG002 - as of Advice
+        """As of Advice."""
+        return f"to repair it, call copy() of the catalogue of {source} with that of {into}"
+
+
+class ClusterTargets:
+    """The primary target of a catalogue, and its secondary ones by their names.
+
+    Raises ConfigurationError for a secondary target that cannot hold copies of the primary one's backups.
+    """
+
+    def __init__(
+        self, primary: OpenPlace, secondaries: Mapping[str, OpenPlace], fallbacks: Sequence[str]
+    ) -> None:
+        doing, prefix = "open the secondary targets", primary.location.prefix
+        if PRIMARY in secondaries:
+            raise ConfigurationError(doing, f"{PRIMARY} is the name of the first target", hint="use another")
+        if isinstance(fallbacks, str) or not set(fallbacks) <= secondaries.keys():
+            hint = "give a list of names that secondary_targets has"
+            raise ConfigurationError(doing, "fallbacks names an unknown target", hint=hint)
+        for name, place in secondaries.items():
+            if place.location.prefix != prefix:
+                why = f"a copy keeps its key, which begins with {prefix}/"
+                raise ConfigurationError(doing, why, hint=f"open {name} with this prefix and cluster")
+        self.primary = primary
+        self._places = {PRIMARY: primary, **secondaries}
+        self._deciding = {PRIMARY, *fallbacks}
+
+    @property
+    def other_sources(self) -> tuple[OtherSource, ...]:
+        """The secondary targets, for a restore."""
+        return tuple(
+            OtherSource(name=name, location=place.location, fallback=name in self._deciding)
+            for name, place in self._places.items()
+            if name != PRIMARY
+        )
+
+    def store_at(self, location: BackupLocation, _environment: Mapping[str, str]) -> Store:
+        """The open store of one of the targets. Each has credentials of its own."""
+        return next(place.store for place in self._places.values() if place.location == location)
+
+    def lookup(
+        self, trusted: Sequence[PublicKey], context: RunContext, warn: Callable[[str], None] | None = None
+    ) -> Lookup | None:
+        """Begin to list the targets. None if there is only the primary one."""
+        if len(self._places) == 1:
+            return None
+
+        def named(name: str, place: OpenPlace) -> NamedTarget:
+            return NamedTarget(name, place.location.target, lambda: place.store, name in self._deciding)
+
+        every = [named(name, place) for name, place in self._places.items()]
+        targets = Targets(every, self.primary.location.prefix, context, warn=warn)
+        return Lookup(targets, trusted, ProgramAdvice())

@@ -1,0 +1,87 @@
+"""Prints commands for another target, built from the command line that ran."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+import click
+
+from bao_backup.cli.invocation import Invocation
+from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.documents.secondary import PRIMARY
+
+#: Parameters that are not repeated: the one that is replaced, and the URLs of receivers, which are secrets.
+_LEFT_OUT = frozenset({"target_name", "notify", "ping"})
+#: Parameters that name a file or a folder which the command creates.
+_CREATED = frozenset({"file", "result", "state"})
+
+
+@dataclass(frozen=True)
+class CommandAdvice:
+    """The `Advice` for a person at the command line."""
+
+    source: ClusterSelection
+    #: The command line without the program's name and --target-name, and without secrets.
+    words: tuple[str, ...]
+
+    def read_from(self, target: str) -> str:
+        """The same command with --target-name."""
+        end = self.words.index("--") if "--" in self.words else len(self.words)
+        words = ("bao-backup", *self.words[:end], "--target-name", target, *self.words[end:])
+        return f"to use the target {target}, run: {shlex.join(words)}"
+
+    def repair(self, backup: StoredBackup, source: str, into: str) -> str:
+        """The `copy` of this slot alone: `latest` trusts all that a copy brings into the primary target."""
+        given, slot = self.source, f"{backup.taken:%Y-%m-%dT%H:%M:%SZ}"
+        words = ["bao-backup", "copy", "--config", str(given.config)]
+        words += ["--cluster", given.cluster] if given.cluster else []
+        words += ["--secrets", str(given.secrets)] if given.secrets else []
+        words += [word for file in given.trusted_keys for word in ("--trusted-key", str(file))]
+        words += ["--target-name", source] if source != PRIMARY else []
+        words += ["--into", into, "--since", slot, "--until", slot]
+        if is_encrypted(backup.key):
+            files = (file for file in given.identity_files if os.path.exists(file))
+            words += [word for file in files for word in ("--identity", str(file))]
+        return f"to repair it, run: {shlex.join(words)}"
+
+
+def advice_for(source: ClusterSelection) -> CommandAdvice:
+    """The advice for the command that runs."""
+    context = click.get_current_context(silent=True)
+    invocation = context.find_object(Invocation) if context else None
+    if context is None or invocation is None:
+        return CommandAdvice(source, ())
+    return CommandAdvice(source, tuple(_repeatable(invocation.arguments, context.command)))
+
+
+def _repeatable(arguments: Sequence[str], command: click.Command) -> Iterator[str]:
+    options = (each for each in command.params if isinstance(each, click.Option) and not each.is_flag)
+    takes_value = {name: option for option in options for name in option.opts}
+    words = iter(arguments)
+    for word in words:
+        name, equals, value = word.partition("=")
+        if word == "--":
+            yield from (word, *words)
+        elif (option := takes_value.get(name)) is None:
+            yield word
+        else:
+            value = value if equals else next(words, "")
+            if option.name not in _LEFT_OUT:
+                yield from (name, _without_secret(option, value))
+
+
+def _without_secret(option: click.Option, value: str) -> str:
+    """The value, or a placeholder: people give a key where its file is expected, or a password in a URL."""
+    metavar = option.metavar or ""
+    if "://" in value and "@" in value:
+        return "URL"
+    if option.name in _CREATED or not (isinstance(option.type, click.Path) or "FILE" in metavar):
+        return value
+    path = value.partition("=")[2] if "=" in metavar else value
+    is_public_key = option.name == "recipients" and value.startswith("age1")
+    return value if path == "-" or is_public_key or os.path.exists(path) else "FILE"

@@ -1,0 +1,31 @@
+"""Tells the caller of a lookup how to use another target, in the terms of its own interface."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from bao_backup.core.catalog.backups import StoredBackup
+
+
+class Advice(Protocol):
+    """The next steps for a command, a document or a program."""
+
+    def read_from(self, target: str) -> str:
+        """How to repeat the request with this target alone."""
+        ...
+
+    def repair(self, backup: StoredBackup, source: str, into: str) -> str:
+        """How to copy this backup from one target into another."""
+        ...
+
+
+class DocumentAdvice:
+    """For an OpenBaoRestore."""
+
+    def read_from(self, target: str) -> str:
+        """As of Advice."""
+        return f"to read it there, set spec.source.targetName to {target}"
+
+    def repair(self, backup: StoredBackup, source: str, into: str) -> str:  # noqa: ARG002 - as of Advice
+        """As of Advice."""
+        return f"bao-backup copy repairs it, with --target-name {source} --into {into}"

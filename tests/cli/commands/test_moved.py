@@ -1,0 +1,86 @@
+"""Backups that somebody copied to another path prefix are read, but justify no deletion."""
+
+import shutil
+
+import pytest
+from tests.cli.commands.restore.world import OLD, RestoreWorld
+from tests.cli.commands.test_changed_documents import signing
+from tests.cli.commands.test_encryption import flip, place, take
+from tests.harness.age import person
+
+pytestmark = pytest.mark.usefixtures("server")
+
+
+def configure(world, prefix="", people=(), **backup):
+    """Let the backups go below this path prefix."""
+    world.configure(world.document(target=place(world, "target", *people) | {"pathPrefix": prefix}, **backup))
+
+
+def move(world, key):
+    """Move all from the prefix `team` to the top of the target. Returns the backup's new key."""
+    shutil.copytree(world.target / "team", world.target, dirs_exist_ok=True)
+    shutil.rmtree(world.target / "team")
+    return key.removeprefix("team/")
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_a_signed_backup_is_read_and_copied_with_its_statements(command, world, encrypted):
+    """The copy encrypts, if the original does not. It is moved there, too."""
+    anna = person(world.folder / "anna")
+    people, signed = [anna] if encrypted else [], signing(world, "key")
+    configure(world, "team", people, **signed)
+    first = take(command)
+    for words in (("pin",), ("unpin",), ("verify",)):
+        assert command(*words, first).code == 0
+    key = move(world, first)
+    configure(
+        world, "", people, secondaryTargets=[{"name": "far", "target": place(world, "far", anna)}], **signed
+    )
+    assert command("copy").code == 0
+    for name in ("primary", "far"):
+        shown = command("show", "latest", "--target-name", name, "-o", "json")
+        assert (shown.json["movedFrom"], len(shown.json["releases"])) == ("team/default/prod", 1)
+        assert "is the latest only because" in shown.err
+        assert command("download", "latest", f"{name}.snap", "--target-name", name, *anna.option).code == 0
+    assert command("verify", "--all").code == 0
+    assert command("report", "-o", "json", "--since", "2000-01-01").json["rejected"] == []
+    flip(world.target / key, -6)
+    assert command("verify", key).code == 6
+    assert command("list", "--target-name", "primary", "-o", "json").json["backups"][0]["damaged"]
+
+
+def test_a_changed_key_breaks_the_signature(command, world):
+    """So nobody makes a moved backup look native."""
+    signed = signing(world, "key")
+    configure(world, "team", **signed)
+    receipt = world.target / f"{move(world, take(command))}.json"
+    configure(world, **signed)
+    receipt.write_text(receipt.read_text().replace('"team/', '"'))
+    assert "not the one that was signed" in command("show", "latest").err
+
+
+@pytest.mark.parametrize("several", [False, True])
+def test_a_native_backup_is_latest_and_retention_leaves_moved_ones(command, world, several):
+    """The moved one is newer, and may be of another cluster."""
+    native = [world.add(day) for day in range(2)]
+    configure(world, "team")
+    moved = move(world, take(command))
+    others = [{"name": "far", "target": place(world, "far")}] if several else []
+    configure(world, retention={"maxCount": 1}, secondaryTargets=others)
+    shown = command("show", "latest", "-o", "json")
+    assert (shown.json["key"], f"{moved} is newer and was passed over" in shown.err) == (native[1], True)
+    assert command("list", "--latest", "-o", "json").json["backups"][0]["key"] == native[1]
+    assert command("prune").code == 0
+    assert {name for name in world.files() if name.endswith(".snap")} == {native[1], moved}
+    newest = take(command)
+    assert {name for name in world.files() if name.endswith(".snap")} == {newest, moved}
+
+
+def test_a_moved_backup_is_restored_with_a_warning(command, world, server):
+    """It is the only one."""
+    site = RestoreWorld(world, server, command)
+    (world.target / "old").mkdir()
+    configure(world, "old")
+    shutil.move(world.target / "default", world.target / "old" / "default")
+    answer = command("restore", "--latest", "--yes", "-o", "json")
+    assert (answer.code, site.data["x"], "moved here from default/prod" in answer.out) == (0, OLD, True)
