@@ -49,6 +49,7 @@ from bao_backup.executor.tasks.check import prepare_check
 from bao_backup.file_names import absolute_name
 from bao_backup.flows.barrier.history import History
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
+from bao_backup.flows.catalog.fork_sides import find_fork
 from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.catalog.scrub import ScrubOutcome
@@ -282,7 +283,11 @@ class Catalogue:
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
         """With several targets the restore does the lookup, so that its proposal has the warnings."""
         if not self._targets.other_sources or key in {OLDEST, RANDOM}:
-            return BackupChoice(key=self._selected().find_readable(key, context.reporter).key)
+            selected = self._selected()
+            found = selected.find_readable(key, context.reporter)
+            if key == LATEST and (fork := find_fork(self._store, found, selected.backups())):
+                raise fork.refusal(ProgramAdvice())
+            return BackupChoice(key=found.key)
         if key == LATEST:
             return BackupChoice(latest=True)
         return BackupChoice(key=key if "/" in key else f"{self._location.prefix}/{key}")

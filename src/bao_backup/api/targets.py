@@ -30,9 +30,14 @@ class ProgramAdvice:
         """As of Advice."""
         return f"to read it there, use the catalogue of the target {target}"
 
-    def repair(self, backup: StoredBackup, source: str, into: str) -> str:  # noqa: ARG002 - as of Advice
+    def restore_key(self, key: str) -> str:
         """As of Advice."""
-        return f"to repair it, call copy() of the catalogue of {source} with that of {into}"
+        return f"restore the key {key}"
+
+    def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:  # noqa: ARG002
+        """As of Advice."""
+        keyed = ", opened with its identities," * decrypts
+        return f"to repair it, call copy() of the catalogue of {source}{keyed} with that of {into}"
 
 
 class ClusterTargets:

@@ -125,6 +125,7 @@ def execute_restore(
         trusted=trusted_keys_of(settings.trusted_keys),
         copies=located.copies,
         lookup_warnings=located.warnings,
+        advice=ports.advice,
     )
     try:
         with flow:

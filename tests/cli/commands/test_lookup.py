@@ -300,6 +300,24 @@ def test_a_job_names_the_volume_that_it_does_not_mount(command, world, site, mon
     assert (run(fallback=True).code, site.data["x"]) == (0, OLD)
 
 
+@pytest.mark.parametrize("picked", [(), ("--target-name", "primary")])
+def test_an_unattended_restore_does_not_choose_a_side_of_a_fork(command, world, site, catalogue, picked):
+    """It prints a command for each side. Other readers warn."""
+    ahead = command("backup", "-o", "json").json["key"]
+    site.cluster.index -= 2
+    behind = command("backup", "-o", "json").json["key"]
+    refused = command("restore", "--latest", "--yes", *picked)
+    assert (refused.code, f"--key {behind}" in refused.complaint, site.safety_keys()) == (6, True, [])
+    assert "either side of a fork" in command("inspect", "latest", *picked).err
+    server = api.Server(addresses=(site.server.address,), token_file=site.token())
+    with pytest.raises(api.BaoBackupError, match="has forked"):
+        (api.open_catalogue(world.target.as_uri(), "prod") if picked else catalogue).restore(
+            "latest", server, confirm=lambda _: True
+        )
+    again = printed(refused.complaint)
+    assert (again[-1], command(*again, config=None).code) == (ahead, 0)
+
+
 @pytest.mark.usefixtures("server")
 def test_a_signature_vouches_for_a_copy_without_the_primary_receipt(command, world):
     """An unsigned copy does not stand in."""

@@ -12,7 +12,6 @@ import click
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.secondary import PRIMARY
 
 #: Parameters that are not repeated: the one that is replaced, and the URLs of receivers, which are secrets.
@@ -31,11 +30,21 @@ class CommandAdvice:
 
     def read_from(self, target: str) -> str:
         """The same command with --target-name."""
-        end = self.words.index("--") if "--" in self.words else len(self.words)
-        words = ("bao-backup", *self.words[:end], "--target-name", target, *self.words[end:])
-        return f"to use the target {target}, run: {shlex.join(words)}"
+        return f"to use the target {target}, run: {self._command(self.words, target=target)}"
 
-    def repair(self, backup: StoredBackup, source: str, into: str) -> str:
+    def restore_key(self, key: str) -> str:
+        """The same restore with --key."""
+        words = [word for word in self.words if word != "--latest"]
+        if "--before" in words:
+            del words[words.index("--before") : words.index("--before") + 2]
+        return f"run: {self._command(words, '--key', key)}"
+
+    def with_identity(self) -> str:
+        """The same command with --identity."""
+        command = self._command(self.words, "--identity", "FILE")
+        return f"with the private key of a recipient in FILE, run: {command}"
+
+    def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
         """The `copy` of this slot alone: `latest` trusts all that a copy brings into the primary target."""
         given, slot = self.source, f"{backup.taken:%Y-%m-%dT%H:%M:%SZ}"
         words = ["bao-backup", "copy", "--config", str(given.config)]
@@ -44,10 +53,16 @@ class CommandAdvice:
         words += [word for file in given.trusted_keys for word in ("--trusted-key", str(file))]
         words += ["--target-name", source] if source != PRIMARY else []
         words += ["--into", into, "--since", slot, "--until", slot]
-        if is_encrypted(backup.key):
-            files = (file for file in given.identity_files if os.path.exists(file))
-            words += [word for file in files for word in ("--identity", str(file))]
+        if decrypts:
+            files = [str(file) for file in given.identity_files if os.path.exists(file)] or ["FILE"]
+            words += [word for file in files for word in ("--identity", file)]
         return f"to repair it, run: {shlex.join(words)}"
+
+    def _command(self, words: Sequence[str], *more: str, target: str | None = None) -> str:
+        """The words with further options, and with this target in place of the one that was picked."""
+        end = words.index("--") if "--" in words else len(words)
+        picked = ("--target-name", name) if (name := target or self.source.target_name) else ()
+        return shlex.join(("bao-backup", *words[:end], *picked, *more, *words[end:]))
 
 
 def advice_for(source: ClusterSelection) -> CommandAdvice:

@@ -79,7 +79,7 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     #: The location of the backup. None: a file on this machine.
     source: BackupLocation | None = None
     other_sources: tuple[OtherSource, ...] = ()
-    #: With other sources: whether nobody sees the proposal before the restore begins.
+    #: Whether nobody sees the proposal before the restore begins. A Job sets it only with other sources.
     unattended: bool = False
     force: bool = False
     #: Whether to restore even if the cluster needs other unseal keys afterwards.

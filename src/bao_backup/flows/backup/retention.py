@@ -86,7 +86,7 @@ def justified_plan(
             found = _decoded(key, bodies.get(key), errors.get(key))
             doubt = found if isinstance(found, Doubt) else None
             if isinstance(found, Receipt):
-                cluster_id = cluster_id or found.cluster.id
+                cluster_id = cluster_id or ("" if found.moved else found.cluster.id)
                 adopted = policy.count_adopted
                 doubt = doubt_about(by_key[key], found, cluster_id=cluster_id, count_adopted=adopted)
             if doubt is not None:

@@ -14,8 +14,12 @@ class Advice(Protocol):
         """How to repeat the request with this target alone."""
         ...
 
-    def repair(self, backup: StoredBackup, source: str, into: str) -> str:
-        """How to copy this backup from one target into another."""
+    def restore_key(self, key: str) -> str:
+        """How to repeat a restore with this key in place of "latest"."""
+        ...
+
+    def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
+        """How to copy this backup from one target into another. `decrypts`: that needs an identity."""
         ...
 
 
@@ -26,6 +30,11 @@ class DocumentAdvice:
         """As of Advice."""
         return f"to read it there, set spec.source.targetName to {target}"
 
-    def repair(self, backup: StoredBackup, source: str, into: str) -> str:  # noqa: ARG002 - as of Advice
+    def restore_key(self, key: str) -> str:
         """As of Advice."""
-        return f"bao-backup copy repairs it, with --target-name {source} --into {into}"
+        return f"set spec.source.key to {key}"
+
+    def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:  # noqa: ARG002
+        """As of Advice."""
+        options = f"--target-name {source} --into {into}" + " --identity FILE" * decrypts
+        return f"bao-backup copy repairs it, with {options}"

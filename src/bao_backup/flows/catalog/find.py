@@ -28,6 +28,7 @@ from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundEr
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
+from bao_backup.flows.catalog.fork_sides import find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.read import Readable, read_receipt
 from bao_backup.flows.catalog.signatures import signer_of
@@ -218,7 +219,12 @@ def _choose(
         return _first_trusted(store, good, trusted, reporter) if trusted else tuple(good[:1])
     found = _latest(store, good, trusted, reporter)
     for chosen in found:
-        for warning in (*describe_newer(chosen, backups), describe_fuller(store, chosen, backups)):
+        fork = find_fork(store, chosen, backups)
+        for warning in (
+            *describe_newer(chosen, backups),
+            describe_fuller(store, chosen, backups),
+            fork and fork.warning,
+        ):
             if warning:
                 reporter.report(f"warning: {warning}")
     return found

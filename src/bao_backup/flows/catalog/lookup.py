@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import KINDS_BY_NAME, plain_key
+from bao_backup.core.catalog.names import KINDS_BY_NAME, is_encrypted, plain_key
 from bao_backup.core.catalog.receipt import Fingerprint, Receipt
 from bao_backup.core.catalog.selection import (
     CLOCK_TOLERANCE,
@@ -38,6 +38,7 @@ from bao_backup.flows.catalog.across import ListedTarget, Targets
 from bao_backup.flows.catalog.advice import Advice
 from bao_backup.flows.catalog.damage import damage_inside
 from bao_backup.flows.catalog.find import LATEST, find_other, only_match
+from bao_backup.flows.catalog.fork_sides import Fork, find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.read import read_back, read_receipt
@@ -113,6 +114,7 @@ class Lookup:
         self._warn_of_better(choice.original, every, before)
         further = self._stand_ins(choice.original, by_name=False, but=choice.copy) if stand_in else ()
         copies = Copies(choice.original if choice.fault else choice.copy, further, self._announce)
+        copies.fork = self._find_fork(choice.original.backup)
         if choice.fault:
             copies.replace_by(choice.copy, choice.fault)
         return copies
@@ -161,8 +163,7 @@ class Lookup:
         for copy in _copies_of(key, answered):
             theirs = self._receipt_of_good(copy) if copy.target.name != broken else None
             if theirs and (receipt is None or theirs.plain == receipt.plain):
-                name = copy.target.name
-                return f"the target {name} has a copy: {self._advice.repair(copy.backup, name, broken)}"
+                return f"the target {copy.target.name} has a copy: {self._repair(key, broken, copy)}"
         return ""
 
     # --- the newest backup ---------------------------------------------------------------------
@@ -206,6 +207,19 @@ class Lookup:
         ):
             if warning:
                 self.targets.warn(warning)
+
+    def _find_fork(self, chosen: StoredBackup) -> Fork | None:
+        """Warn of a fork in any target, and return one that a deciding target has."""
+        targets = self.targets
+        for target in targets.wait_for(targets.deciding):
+            if fork := find_fork(target.store, chosen, target.backups):
+                targets.warn(fork.warning)
+                return fork
+        for target in targets.within_grace(targets.others):
+            if marked := next((b for b in target.backups if b.forked and b.taken <= chosen.taken), None):
+                mark = f"in the target {target.name}, {marked.key} has forked"
+                targets.warn(f"{chosen.key} may be of either side of a fork: {mark}")
+        return None
 
     def _describe_newer_elsewhere(self, chosen: StoredBackup, before: datetime | None) -> str:
         others = self.targets.others
@@ -273,7 +287,7 @@ class Lookup:
         broken, name = failed.target.name, copy.target.name
         digest = "which has the same digest" if copy.vouched else "whose digest no trusted target confirms"
         repair = (
-            f"; {self._advice.repair(copy.backup, name, broken)}"
+            f"; {self._repair(failed.backup.key, broken, copy)}"
             if fault.repairable and name != broken
             else ""
         )
@@ -281,6 +295,10 @@ class Lookup:
             f"{failed.backup.key} cannot be read from the target {broken} ({fault.why}); "
             f"reading the copy in the target {name}, {digest}{repair}"
         )
+
+    def _repair(self, key: str, broken: str, copy: Found) -> str:
+        decrypts = is_encrypted(copy.backup.key) and not is_encrypted(key)
+        return self._advice.repair(copy.backup, copy.target.name, broken, decrypts=decrypts)
 
     def _signed_receipt(self, found: Found) -> Receipt:
         """The receipt, which a trusted key signed if there are any. Raises as `signer_of`."""

@@ -16,6 +16,7 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
 from bao_backup.flows.catalog.across import ListedTarget
+from bao_backup.flows.catalog.fork_sides import Fork
 from bao_backup.flows.catalog.reading import verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource, find_object, open_source
 from bao_backup.flows.run_context import RunContext
@@ -65,6 +66,8 @@ class Copies:
         announce: Callable[[Found, Fault, Found], None] = lambda _failed, _fault, _next: None,
     ) -> None:
         self.original = self.current = original
+        #: Of "latest": the fork that it may be on either side of.
+        self.fork: Fork | None = None
         self._stand_ins: Iterator[Found] = iter(stand_ins)
         self._announce = announce
         #: The errors of the current copy, from its readers.

@@ -32,6 +32,7 @@ from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standbys import IF_ANY, forecast, namespace_of_servers, standbys_serve_reads
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.blocks import BLOCK
+from bao_backup.flows.catalog.advice import Advice
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.catalog.stand_ins import Copies
 from bao_backup.flows.restore.compare import StoredSnapshot
@@ -62,6 +63,7 @@ class RestoreFlow:
         trusted: with any key here, only a backup that one of them signed is restored.
         copies: the backup as the lookup among several targets found it.
         lookup_warnings: those of that lookup, which adds more while the copies are read.
+        advice: words the next steps.
     """
 
     #: The size of the blocks in which the sent data is compared with the verified data.
@@ -80,6 +82,7 @@ class RestoreFlow:
         trusted: Sequence[PublicKey] = (),
         copies: Copies | None = None,
         lookup_warnings: Sequence[str] = (),
+        advice: Advice | None = None,
     ) -> None:
         self._settings = settings
         self._lookup_warnings = lookup_warnings
@@ -95,6 +98,7 @@ class RestoreFlow:
             trusted=trusted,
             signing_key=signing_key,
             copies=copies,
+            advice=advice,
             block=self.block,
         )
         self._submission = Submission(settings, self._server, self._source, context)

@@ -39,8 +39,10 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
+from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.damage import recorded_damage
 from bao_backup.flows.catalog.find import checked_receipt, complete_key, native_first
+from bao_backup.flows.catalog.fork_sides import Fork, find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.read import Readable, read_receipt, snapshot_chunks
@@ -79,6 +81,7 @@ class BackupSource:
         trusted: with any key here, only a backup that one of them signed counts.
         signing_key: signs a record of damage.
         copies: the backup as the lookup among several targets found it, in place of a search in `source`.
+        advice: words the next steps.
         block: the size of the blocks in which the two readings are compared, in bytes.
     """
 
@@ -91,9 +94,11 @@ class BackupSource:
         trusted: Sequence[PublicKey] = (),
         signing_key: SigningKey | None = None,
         copies: Copies | None = None,
+        advice: Advice | None = None,
         block: int = BLOCK,
     ) -> None:
         self._copies = copies
+        self._advice = advice or DocumentAdvice()
         self._trusted = trusted
         self._signing_key = signing_key
         self._block = block
@@ -180,6 +185,7 @@ class BackupSource:
 
     def _open(self) -> SnapshotSource:
         if self._copies is not None:
+            self._refuse_unattended(self._copies.fork)
             return self._copies.open(self._open_copy)
         place = self._settings.source
         where = self._source.location or self._settings.choice.file
@@ -188,6 +194,12 @@ class BackupSource:
             stored = self._source.head(key)
         recorder = Recorder(place.target if place else None, lambda: self._signing_key)
         return SnapshotSource(self._source, stored, self._context, receipt, recorder)
+
+    def _refuse_unattended(self, fork: Fork | None) -> None:
+        """Only a person chooses a side of a fork: by confirming the warning, or by the expected digest."""
+        settings = self._settings
+        if fork is not None and (settings.unattended or settings.restore) and not settings.choice.sha256:
+            raise fork.refusal(self._advice)
 
     def _open_copy(self, copy: Found) -> SnapshotSource:
         self._source, key = copy.target.store, copy.backup.key
@@ -341,6 +353,9 @@ class BackupSource:
                 self._warnings += describe_newer(backup, backups, choice.before)
                 if fuller := describe_fuller(self._source, backup, backups):
                     self._warnings.append(fuller)
+                if fork := find_fork(self._source, backup, backups):
+                    self._refuse_unattended(fork)
+                    self._warnings.append(fork.warning)
                 return backup.key, receipt
             self._context.reporter.report(
                 f"{backup.key} was taken later than its slot, and later than is wanted"

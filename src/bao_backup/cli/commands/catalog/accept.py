@@ -11,7 +11,8 @@ from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.commands.catalog.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.target import list_targets, select_backups
+from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import one_line
@@ -68,7 +69,8 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
 def _every_target(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
     """The store and the backups of each selected target that answers."""
     first = select_backups(source)
-    if first.spec is None or not first.spec.secondaries:
+    lookup = lookup_of(source, first)
+    if lookup is None:
         return {source.target_name or PRIMARY: (first.store, first.backups())}
-    targets = list_targets(source, first.spec, first.prefix, first.trusted)
-    return {target.name: (target.store, target.backups) for target in targets.answered}
+    answered = lookup.targets.wait_for(lookup.targets.names)
+    return {target.name: (target.store, target.backups) for target in answered}

@@ -70,9 +70,7 @@ class PersonOrder(RestoreOrder):
             hint = "run it on a terminal, or confirm with --yes"
             raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
         self.choice = with_server_of_shell(self.source, self.choice)
-        self.settings = settings_of(self.source, self.choice)
-        if self.settings.other_sources:
-            self.settings = replace(self.settings, unattended=self.yes)
+        self.settings = replace(settings_of(self.source, self.choice), unattended=self.yes)
         _check_files(self.choice)
         self._check_manager(self.settings)
         return self.settings
