@@ -3,6 +3,7 @@
 import hashlib
 import json
 import shlex
+import shutil
 
 import pytest
 from tests.core.snapshot.archives import GENUINE
@@ -339,14 +340,13 @@ def test_an_encrypted_copy_stands_in(command, world, anna):
 
 
 def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
-    """After a repair from one target, the primary's object has another size than that of the next."""
+    """Refilled from one target, the primary's object has another size than that of the next."""
     people = {"one": [anna], "two": [anna, ben, *(person(world.folder / f"p{n}") for n in range(4))]}
     others = [{"name": name, "target": place(world, name, *each)} for name, each in people.items()]
     world.configure(world.document(secondaryTargets=others))
     key = take(command)
-    flip(world.target / key, -1)
-    assert command("verify", key).code == 6
-    assert command("copy", "--target-name", "one", "--into", "primary").code == 0
+    shutil.rmtree(world.target)
+    shutil.copytree(world.folder / "one", world.target)
     assert command("copy", "--into", "two").code == 0
     with (world.folder / "two" / f"{key}.age").open("ab") as file:
         file.write(b"more")

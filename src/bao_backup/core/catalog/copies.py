@@ -10,7 +10,13 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.holds import PINNED
-from bao_backup.core.catalog.names import KINDS_BY_NAME, attestation_key, named_statements, plain_key
+from bao_backup.core.catalog.names import (
+    KINDS_BY_NAME,
+    attestation_key,
+    is_encrypted,
+    named_statements,
+    plain_key,
+)
 from bao_backup.core.catalog.retention import plan_retention
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import Selection
@@ -22,6 +28,37 @@ def missing_copies(
     """The good backups that have no good copy, the newest first."""
     there = {plain_key(copy.key) for copy in copies if copy.proven}
     return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in there)
+
+
+def to_decrypt(
+    missing: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, repairs_primary: bool
+) -> frozenset[str]:
+    """The keys of the encrypted backups that a target without recipients must get as plain ones.
+
+    Those are the ones that it has plain and broken: an encrypted copy beside them would repair nothing. A
+    primary target gets all back as it made them, so that its next backup is no end of encryption.
+    """
+    there = {copy.key for copy in copies}
+
+    def was_plain(backup: StoredBackup) -> bool:
+        of_fallback = backup.taken_by_fallback or backup.relayed
+        return plain_key(backup.key) in there or (
+            repairs_primary and not of_fallback and backup.key not in there
+        )
+
+    return frozenset(backup.key for backup in missing if is_encrypted(backup.key) and was_plain(backup))
+
+
+def among_plain(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+    """The backups as they count in a target without recipients.
+
+    What a fallback encrypted is `relayed` there even if it is signed: it says nothing about that target's
+    encryption, and a backup that needs a private key justifies no deletion of one that does not.
+    """
+    return tuple(
+        replace(backup, relayed=True) if backup.taken_by_fallback and is_encrypted(backup.key) else backup
+        for backup in backups
+    )
 
 
 def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredBackup, ...]:

@@ -103,9 +103,10 @@ def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBack
 def encryption_stopped(backups: Iterable[StoredBackup]) -> StoredBackup | None:
     """The first plain backup after the last encrypted one, while it is news. `backups` are newest first.
 
-    A CRD that drops the field, or a forgotten option, ends encryption without anybody deciding it.
+    A CRD that drops the field, or a forgotten option, ends encryption without anybody deciding it. What a
+    fallback encrypted says nothing about this target.
     """
-    good = [each for each in backups if each.good]
+    good = [each for each in backups if each.good and not (each.relayed and is_encrypted(each.key))]
     plain = list(takewhile(lambda each: not is_encrypted(each.key), good))
     if not plain or len(plain) == len(good) or plain[0].taken - plain[-1].taken > _STOP_IS_NEWS:
         return None

@@ -11,7 +11,13 @@ from typing import NamedTuple
 import msgspec
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.copies import as_copies, missing_copies, offered_by_fallback, wanted_copies
+from bao_backup.core.catalog.copies import (
+    among_plain,
+    as_copies,
+    missing_copies,
+    offered_by_fallback,
+    wanted_copies,
+)
 from bao_backup.core.catalog.holds import describe_mark
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import plain_key
@@ -21,6 +27,7 @@ from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.outcome import Result
@@ -64,6 +71,13 @@ class CopyOrder:
     fallbacks: Mapping[str, BackupLocation] = field(default_factory=dict)
     #: It may hold their credentials. None: that of the process.
     environment: Mapping[str, str] | None = None
+    #: How to repeat the request with a private key.
+    identity_hint: str = "give the private key of a recipient"
+
+    @property
+    def repairs_primary(self) -> bool:
+        """Whether a person copies from a secondary target into the primary one."""
+        return self.role is Role.SECONDARY and self.rules is not None and self.rules.name == PRIMARY
 
     @property
     def percent(self) -> int:
@@ -172,7 +186,20 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
             raise
         return CopyPlan(fallbacks, copies, None, error, warnings)
     sources = (first, *fallbacks)
-    warnings += tuple(_describe_surprises(order, sources, copies))
+    route = _route(
+        first,
+        second,
+        copies,
+        order.selection,
+        None,
+        context.clock.now(),
+        repairs_primary=order.repairs_primary,
+    )
+    if route.decrypted and order.role is Role.SECONDARY and not selected.identities:
+        count = count_in_words(len(route.decrypted), "backup")
+        why = f"it stores plain backups, so {count} must be decrypted on the way; nothing was copied"
+        raise IdentityError(f"copy to {second.location}", why, hint=order.identity_hint)
+    warnings += tuple(_describe_surprises(order, sources, route))
     return CopyPlan(sources, copies, _handover(order, first, copies, context.clock.now()), None, warnings)
 
 
@@ -190,7 +217,15 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         if any(done.error for done in outcomes):
             break
         policy = rules.policy if rules else None
-        route = _route(source, second, copies, order.selection, policy, context.clock.now())
+        route = _route(
+            source,
+            second,
+            copies,
+            order.selection,
+            policy,
+            context.clock.now(),
+            repairs_primary=order.repairs_primary,
+        )
         outcomes.append(copy_along(route, order.percent, context))
         too_old += (b for b in missing_copies(route.backups, copies) if since is not None and b.taken < since)
         if not outcomes[-1].error and (route.missing or any(copy.marked for copy in copies)):
@@ -302,14 +337,17 @@ def _route(
     selection: Selection,
     policy: RetentionPolicy | None,
     now: datetime,
+    *,
+    repairs_primary: bool = False,
 ) -> Route:
     signed = bool(source.selected.trusted)
     if source.role is Role.FALLBACK:
         backups = offered_by_fallback(source.backups, copies, signed=signed)
     else:
         backups = as_copies(source.backups, signed=signed)
+    backups = backups if destination.target.recipients else among_plain(backups)
     wanted = wanted_copies(backups, copies, selection, policy, now)
-    return Route(source.selected, source.role, destination, backups, wanted, copies)
+    return Route(source.selected, source.role, destination, backups, wanted, copies, repairs_primary)
 
 
 def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
@@ -338,17 +376,17 @@ def _prune(
     return done.error
 
 
-def _describe_surprises(
-    order: CopyOrder, sources: Sequence[Source], copies: Sequence[StoredBackup]
-) -> Iterator[str]:
+def _describe_surprises(order: CopyOrder, sources: Sequence[Source], route: Route) -> Iterator[str]:
+    """`route` is that of the first source."""
     first, *fallbacks = sources
+    copies, decrypted = route.copies, route.decrypted
     if _only_follows(order):
         of_fallbacks = {
             plain_key(b.key) for source in fallbacks for b in source.backups if b.taken_by_fallback
         }
         of_first = [copy for copy in copies if not copy.relayed and plain_key(copy.key) not in of_fallbacks]
         yield from _describe_newer_copy(first.selected, order.second, first.backups, of_first)
-    arriving = () if order.second.target.recipients else missing_copies(first.backups, copies)
+    arriving = () if order.second.target.recipients else [b for b in route.missing if b.key not in decrypted]
     if arriving and encryption_stopped(sorted((*arriving, *copies), key=age_order, reverse=True)):
         yield f"in {order.second.location}, {ENCRYPTION_STOPPED}"
 

@@ -8,7 +8,7 @@ from enum import Enum, auto
 from itertools import chain
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.copies import missing_copies
+from bao_backup.core.catalog.copies import missing_copies, to_decrypt
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
@@ -48,6 +48,15 @@ class Route:
     #: Those of `backups` that the destination should have.
     wanted: Sequence[StoredBackup]
     copies: Sequence[StoredBackup]
+    #: Whether a person copies from a secondary target into the primary one.
+    repairs_primary: bool = False
+
+    @property
+    def decrypted(self) -> frozenset[str]:
+        """The keys of the encrypted backups that the destination gets as plain ones."""
+        if self.destination.target.recipients or self.role is Role.FALLBACK:
+            return frozenset()
+        return to_decrypt(self.missing, self.copies, repairs_primary=self.repairs_primary)
 
     @property
     def missing(self) -> tuple[StoredBackup, ...]:
@@ -79,7 +88,7 @@ def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
     flow = CopyFlow(
         source.store,
         destination.store,
-        context,
+        context._replace(identities=source.identities),
         source.trusted,
         limited(target.max_bytes_per_second or 0, target.part_size, context.clock, context.cancellation.wait),
         source.recorder,
@@ -93,6 +102,7 @@ def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
             context.reporter,
             authority,
         ),
+        decrypted=route.decrypted,
     )
     missing = route.missing
     if missing:
@@ -104,6 +114,7 @@ def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
     warnings += recipient_warnings(
         destination.store, target.recipients, route.wanted, route.copies, copied, context
     )
+    warnings += _describe_broken_twins(route, copied)
     done = {verified.key for verified in verdicts}
     error = _explained(interrupted, destination, sum(backup.key not in done for backup in missing))
     # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
@@ -128,6 +139,18 @@ def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
 def describe_left_out(count: int) -> str:
     """That so many backups are not copied."""
     return f"left out: {count_in_words(count, 'backup')} not good (bao-backup list)"
+
+
+def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]:
+    """A target with recipients gets no plaintext, so its broken plain backups stay beside the new copies."""
+    replaced = set(map(plain_key, copied)) if route.destination.target.recipients else set()
+    for broken in route.copies:
+        if broken.key in replaced and (broken.damaged or broken.lost):
+            name = broken.key.rpartition("/")[2]
+            yield (
+                f"{route.destination.location} encrypts, so it got an encrypted copy of {name}, and still "
+                f"has the broken plain one; remove that there with bao-backup discard {name}"
+            )
 
 
 def _verdicts(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:

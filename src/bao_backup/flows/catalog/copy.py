@@ -11,10 +11,12 @@ from bao_backup.core.catalog.attestation import (
     PublicKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.evidence import SignedReceipt
 from bao_backup.core.catalog.holds import MARKS
 from bao_backup.core.catalog.names import (
     beside,
     is_encrypted,
+    named_statements,
     parse_attestation_key,
     plain_key,
     receipt_key,
@@ -31,7 +33,7 @@ from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDif
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.catalog.attestations import record_fallback, record_reading
+from bao_backup.flows.catalog.attestations import read_statement, record_fallback, record_reading
 from bao_backup.flows.catalog.damage import (
     WRONG_BYTES,
     clear_damage,
@@ -120,11 +122,12 @@ class CopyFlow:
         trusted: with any key here, only a backup that one of them signed is copied.
         limit: of the bandwidth to the other store.
         recorder: records damage of a backup in `source`.
-        recipients: plain backups are encrypted to them. Encrypted ones are always copied byte for byte.
+        recipients: plain backups are encrypted to them. Encrypted ones are copied byte for byte.
         arrivals: marks a copy that does not continue the backups in the other store.
+        decrypted: the keys of encrypted backups that are stored plain, with the identities of the context.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - the last ones are optional
         self,
         source: Store,
         copies: Store,
@@ -134,7 +137,10 @@ class CopyFlow:
         recorder: Recorder | None = None,
         recipients: tuple[str, ...] = (),
         arrivals: Arrivals | None = None,
+        *,
+        decrypted: Container[str] = (),
     ) -> None:
+        self._decrypted = decrypted
         self._arrivals = arrivals
         self._writer = SnapshotWriter(copies, recipients, context, limit)
         self._source = source
@@ -261,6 +267,8 @@ class CopyFlow:
             signer_of(self._source, receipt, self._trusted)
         if self._writer.recipients and not receipt.encryption:
             self._encrypt(backup, receipt)
+        elif key in self._decrypted and not self._is_signed_encrypted(backup):
+            self._decrypt(backup, receipt)
         else:
             self._record_relay(backup, key, receipt)
             there = self._head_of_copy(key)
@@ -324,6 +332,28 @@ class CopyFlow:
         if there or earlier:
             self._confirm_sent(own, DecryptedDiffersError)
 
+    def _is_signed_encrypted(self, backup: StoredBackup) -> bool:
+        """Whether a run encrypted and signed it. Its signature would not hold for a plain copy."""
+        names = named_statements(backup.attestations, {AttestationKind.TAKEN})
+        return any(read_statement(self._source, name, SignedReceipt).of_encrypted for name in names)
+
+    def _decrypt(self, backup: StoredBackup, encrypted: Receipt) -> None:
+        """Store the plain original of an encrypted copy. Its receipt may still be there."""
+        plain = encrypted.before_encryption()
+        there, earlier = self._head_of_copy(plain.key), self._head_of_copy(receipt_key(plain.key))
+        if earlier is not None and read_receipt(self._copies, plain.key) != plain:
+            raise ObjectExistsError(f"copy {encrypted.key}", "the target has another receipt for it")
+        self._record_relay(backup, plain.key, plain)
+        if there is None or not self._confirm(plain, there):
+            origin = f"{self._source.location}/{encrypted.key}"
+            self._context.reporter.report(f"decrypting {origin} into {self._copies.location}")
+            self._writer.write(plain.key, lambda: self._read_snapshot(self._source_of(encrypted)))
+            if there or earlier:  # it may be recorded as damaged
+                self._confirm_sent(plain)
+        self._accompany(backup, plain)
+        if earlier is None:
+            self._write(receipt_key(plain.key), encode_receipt(plain))
+
     def _head_of_copy(self, key: str) -> Stored | None:
         try:
             return self._copies.head(key)
@@ -349,8 +379,7 @@ class CopyFlow:
 
     def _read(self, receipt: Receipt) -> Proven:
         """Yield the backup's chunks. Only if they equal the receipt does the upload complete."""
-        stored = self._source.head(receipt.key)
-        source = SnapshotSource(self._source, stored, self._context, receipt, self._recorder)
+        source = self._source_of(receipt)
         if receipt.encryption:
             yield from read_ciphertext(source)
             size, sha256 = receipt.plain
@@ -361,7 +390,14 @@ class CopyFlow:
                 members=receipt.members,
                 inventory=receipt.inventory,
             )
-            return
+        else:
+            yield from self._read_snapshot(source)
+
+    def _source_of(self, receipt: Receipt) -> SnapshotSource:
+        stored = self._source.head(receipt.key)
+        return SnapshotSource(self._source, stored, self._context, receipt, self._recorder)
+
+    def _read_snapshot(self, source: SnapshotSource) -> Proven:
         reader = ArchiveReader(counted=False)
         yield from read_chunks(source, reader)
         yield reader.finish()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import click
 
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.commands.catalog.verify import print_verdicts
+from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
@@ -17,7 +19,7 @@ from bao_backup.cli.selection.cluster import (
     selection_options,
 )
 from bao_backup.cli.selection.destination import open_destination
-from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option, refuse_recipients
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
@@ -33,6 +35,7 @@ from bao_backup.executor.tasks.table import COPY
 from bao_backup.flows.catalog.verify import VerifyVerdict
 from bao_backup.terminal.output import output_option, print_message, quiet_option, result_option
 from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in
 
 EPILOG = """\b
 Examples:
@@ -48,6 +51,7 @@ If the first target is lost, all commands work with the secondary one:
 
 @click.command("copy", epilog=EPILOG)
 @selection_options
+@identity_option
 @output_option
 @click.option(
     "--into",
@@ -81,12 +85,16 @@ def copy_command(
     They come from the primary target, and from each fallback that took them itself; --into primary fetches
     those. Each backup is verified on the way, and keeps its key, its receipt and its signature.
 
+    A target without recipients is repaired from encrypted copies with --identity.
+
     Only the `retention` of one of `secondaryTargets` deletes backups. The `maxAge` of `copy` applies unless
     --into, --since or --until is given.
     """
 
     def load() -> CopyOrder:
-        selected = select_backups(source)
+        # A wrong BAO_BACKUP_IDENTITY must not stop the regular copies, which decrypt nothing.
+        identities = identities_in(source.identity_files) if into else ()
+        selected = replace(select_backups(source), identities=identities)
         if into is not None and (":" in into or "/" in into or selected.spec is None):
             check_same_keys(selected, into)
             second = open_destination(source, selected, into, into_credentials)
@@ -127,7 +135,8 @@ def _order(
 ) -> CopyOrder:
     """The order with its sources: the target that was named, or else the primary and the fallback ones."""
     if source.target_name not in {None, "", PRIMARY}:
-        return CopyOrder(selected, second, selection, rules, Role.SECONDARY)
+        hint = advice_for(source).with_identity()
+        return CopyOrder(selected, second, selection, rules, Role.SECONDARY, identity_hint=hint)
     if selected.settings is not None and selected.settings.fallback:  # a manager's run
         return CopyOrder(selected, second, selection, rules, Role.FALLBACK)
     if selected.spec is None or source.config is None:
