@@ -21,7 +21,7 @@ spec:
   cluster: bao
   source:
     before: "2026-11-22T02:00:00Z"  # in place of latest: the newest good one that was not taken later
-    targetName: offsite           # default: the primary and the fallback targets; docs/how-to/targets.md
+    targetName: offsite           # default: look in the cluster's targets; docs/how-to/targets.md
     expectedDigest: "sha256:6b86b273ff34fce19d6b804eff5a3f5747ada4eaa22f1d49c01e52ddb7875b4b"  # default: any
     expectedSize: 4194304         # default: any; bytes of the object
     expectedClusterID: 7a4ad1b9-8c86-3c9f-1d10-0242ac120002  # default: any; of the cluster in the backup
