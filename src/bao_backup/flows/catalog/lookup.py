@@ -225,8 +225,11 @@ class Lookup:
         others = self.targets.others
         holders = self._holders(self.targets.within_grace(others), LATEST, before)
         newer = [found for found in holders if found.backup.taken > chosen.taken]
+        if pending := self._describe_pending(others):
+            # No warning: a healthy store may need longer than the grace, and warnings notify people.
+            self._context.reporter.report(pending)
         if not newer:
-            return self._describe_pending(others)
+            return ""
         name, key = newer[0].target.name, newer[0].backup.key
         return (
             f"the target {name} has a newer backup, {key}, but only the primary and the fallback targets "
