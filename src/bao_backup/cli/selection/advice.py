@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -13,6 +12,7 @@ from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.file_names import may_be_secret, shown_name
 
 #: Parameters that are not repeated: the one that is replaced, and the URLs of receivers, which are secrets.
 _LEFT_OUT = frozenset({"target_name", "notify", "ping"})
@@ -49,12 +49,12 @@ class CommandAdvice:
         given, slot = self.source, f"{backup.taken:%Y-%m-%dT%H:%M:%SZ}"
         words = ["bao-backup", "copy", "--config", str(given.config)]
         words += ["--cluster", given.cluster] if given.cluster else []
-        words += ["--secrets", str(given.secrets)] if given.secrets else []
+        words += ["--secrets", shown_name(given.secrets)] if given.secrets else []
         words += [word for file in given.trusted_keys for word in ("--trusted-key", str(file))]
         words += ["--target-name", source] if source != PRIMARY else []
         words += ["--into", into, "--since", slot, "--until", slot]
         if decrypts:
-            files = [str(file) for file in given.identity_files if os.path.exists(file)] or ["FILE"]
+            files = [str(file) for file in given.identity_files if not may_be_secret(file)] or ["FILE"]
             words += [word for file in files for word in ("--identity", file)]
         return f"to repair it, run: {shlex.join(words)}"
 
@@ -99,4 +99,4 @@ def _without_secret(option: click.Option, value: str) -> str:
         return value
     path = value.partition("=")[2] if "=" in metavar else value
     is_public_key = option.name == "recipients" and value.startswith("age1")
-    return value if path == "-" or is_public_key or os.path.exists(path) else "FILE"
+    return value if path == "-" or is_public_key or not may_be_secret(path) else "FILE"
