@@ -18,6 +18,7 @@ from bao_backup.cli.help import group_options
 from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
 from bao_backup.cli.unquoted import refuse_split_secret
+from bao_backup.cli.variables import warn_of_ignored_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import withhold_names
@@ -97,7 +98,7 @@ Examples:
 \b
 Every option has a variable: BAO_BACKUP_RESTORE_DEADLINE is that of
 restore --deadline. BAO_BACKUP_CONFIG, _CLUSTER, _TARGET, _CREDENTIALS,
-_SECRETS, _STATE and _VERBOSE count for all commands.
+_SECRETS, _STATE, _IDENTITY, _ENCRYPT_TO and _VERBOSE count for all commands.
 
 \b
 Exit codes:
@@ -139,6 +140,7 @@ class Commands(click.Group):
             raise
         if command is not None and not ctx.resilient_parsing:
             refuse_split_secret(command, words)
+            ctx.with_resource(warn_of_ignored_variables(command, name or "", COMMANDS, words))
         return name, command, words
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature

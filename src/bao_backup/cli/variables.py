@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 
 import click
+
+from bao_backup.core.errors.base import one_line
+from bao_backup.terminal.output import print_message
+from bao_backup.terminal.warnings import WARNING, printed_already
 
 PREFIX = "BAO_BACKUP_"
 #: The recipients of every target that a URL names.
@@ -31,22 +37,32 @@ _ABOUT_ENCRYPTION = re.compile(r"ENCRYPT|RECIPIENT|(?:^|_)AGE(?:_|$)")
 _BARE_ENCRYPTION = re.compile(r"(?:(?:BAO|VAULT|BACKUP|VAULT_BACKUP)_)?ENCRYPT_TO")
 
 
-def describe_ignored_variables(
+def warn_of_ignored_variables(
+    command: click.Command, name: str, commands: Collection[str], arguments: Sequence[str]
+) -> AbstractContextManager[None]:
+    """Warn of each variable that was probably meant for this command, which then runs in the context.
+
+    Args:
+        command: the top-level command that runs.
+        name: its name.
+        commands: the names of all top-level commands. Each judges its own variables when it runs.
+        arguments: the command's arguments. A script may keep one of them in a variable of any name.
+    """
+    if isinstance(command, click.Group) and arguments and arguments[0] in command.commands:
+        command, name = command.commands[arguments[0]], f"{name} {arguments[0]}"
+    warnings = [one_line(text) for text in _describe_ignored(command, name, commands, arguments, os.environ)]
+    for warning in warnings:
+        print_message(WARNING + warning)
+    return printed_already(warnings)
+
+
+def _describe_ignored(
     command: click.Command,
     name: str,
     commands: Collection[str],
     arguments: Sequence[str],
     environment: Mapping[str, str],
 ) -> Iterator[str]:
-    """A warning for each variable that was probably meant for this command.
-
-    Args:
-        command: the command that runs.
-        name: its name, such as "secrets get".
-        commands: the names of all top-level commands. Each judges its own variables when it runs.
-        arguments: the command's arguments. A script may keep one of them in a variable of any name.
-        environment: the variables.
-    """
     own = _variables_of(command)
     encrypts = any(option.name == "encrypt_to" for option in command.params)
     if name in _OF_DOCUMENTS and environment.get(ENCRYPT_TO):

@@ -11,12 +11,23 @@ WARNING = "warning: "
 #: The warnings so far, in their order. The values mean nothing.
 _COLLECTED: ContextVar[dict[str, None] | None] = ContextVar("collected warnings", default=None)
 _ABOUT = ContextVar("the target that warnings are about", default="")
+_EARLIER: ContextVar[tuple[str, ...]] = ContextVar("warnings from before the command", default=())
+
+
+@contextmanager
+def printed_already(warnings: Iterable[str]) -> Iterator[None]:
+    """Inside, a command that collects its warnings begins with these."""
+    token = _EARLIER.set(tuple(warnings))
+    try:
+        yield
+    finally:
+        _EARLIER.reset(token)
 
 
 @contextmanager
 def collecting_warnings() -> Iterator[None]:
     """Inside, each warning is remembered, and printed only once."""
-    token = _COLLECTED.set({})
+    token = _COLLECTED.set(dict.fromkeys(_EARLIER.get()))
     try:
         yield
     finally:

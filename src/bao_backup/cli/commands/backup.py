@@ -24,7 +24,7 @@ from bao_backup.cli.selection.cluster import (
     selection_options,
     with_trusted_keys,
 )
-from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients
+from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients, with_variable
 from bao_backup.cli.selection.manager import state_option
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options, server_options
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
@@ -113,7 +113,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
         if source.target is not None:
             from bao_backup.cli.selection.without_document import settings_of_target
 
-            return _of_class(settings_of_target(source, server), trigger)
+            return _of_class(settings_of_target(with_variable(source), server), trigger)
         refuse_server_options(server)
         refuse_recipients(source)
         if source.config is None:  # a manager's run: the manager checks for restores

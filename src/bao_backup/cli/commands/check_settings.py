@@ -12,7 +12,7 @@ from bao_backup.cli.selection.cluster import (
     secrets_beside,
     with_trusted_keys,
 )
-from bao_backup.cli.selection.encryption import refuse_recipients
+from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options
 from bao_backup.cli.selection.target import GIVE, open_target
 from bao_backup.cli.selection.without_document import cluster_of_target, find_server
@@ -34,7 +34,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     """
     check_together(source)
     if source.target is not None:
-        return _of_target(source, server, leader_wait)
+        return _of_target(with_variable(source), server, leader_wait)
     refuse_server_options(server)
     refuse_recipients(source)
     settings, schedule, suspended = _configured(source)

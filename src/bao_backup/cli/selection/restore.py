@@ -10,7 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
-from bao_backup.cli.selection.encryption import refuse_recipients
+from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
 from bao_backup.cli.selection.server import ServerOptions, client_certificate, select_server
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
@@ -92,7 +92,7 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
         refuse_recipients(source)
         settings = _by_document(source, source.config, choice)
     else:
-        settings = _without_document(source, choice)
+        settings = _without_document(with_variable(source), choice)
     return replace(settings, identities=tuple(map(str, source.identity_files)))
 
 

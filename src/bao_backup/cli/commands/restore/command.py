@@ -14,7 +14,7 @@ from bao_backup.cli.commands.restore.order import JobOrder, RestoreOrder
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.command_line import check_empty, on_command_line
-from bao_backup.cli.selection.encryption import encrypt_option, identity_option
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option, warn_of_variable
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.server import allow_insecure_option
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
@@ -206,6 +206,7 @@ def restore_command(
         there.find_out(source, manager, _choice(given), given, output)
         return 0
     if manager is not None:
+        warn_of_variable()
         there = load("bao_backup.cli.commands.restore.on_kubernetes")
         code: int = there.restore(manager, source, _choice(given), yes=given["yes"], output=output)
         return code
