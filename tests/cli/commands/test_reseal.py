@@ -7,6 +7,7 @@ import re
 import subprocess
 from pathlib import Path
 
+import pyrage
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import Answer, World
@@ -15,6 +16,7 @@ from tests.core.snapshot.archives import GENUINE
 from bao_backup.cli.selection.backups import CLASSES
 
 KEY = json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
+AGE, OTHER_AGE = (str(pyrage.x25519.Identity.generate().to_public()) for _ in range(2))
 THREE = ("--shares", "3", "--threshold", "2")
 
 
@@ -91,6 +93,10 @@ def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, 
     new = subprocess.run([*gpg, "--decrypt"], input=message, check=True, capture_output=True).stdout
     keys.write_bytes(new)
     assert command("prove", str(copy), "--unseal-keys", str(keys), config=None).code == 0
+    subprocess.run([*gpg, "--quick-generate-key", "other@example", "future-default"], check=True)
+    public.write_bytes(subprocess.run([*gpg, "--export"], check=True, capture_output=True).stdout)
+    two = command("reseal", str(GENUINE), "--unseal-keys", str(keys), *one, config=None)
+    assert "has 2 keys" in two.complaint
 
 
 @pytest.mark.parametrize(
@@ -104,7 +110,9 @@ def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, 
         (THREE, "either --file or --into must name the copy"),
         ((*THREE, "--file", "keys"), "it exists already"),
         ((*THREE, "--file", "x", "--recipient", "nobody"), "there are 1 recipients for 3 keys"),
-        ((*THREE, "--file", "x", *("--recipient", "nobody") * 3), "there is no file nobody"),
+        ((*THREE, "--file", "x", *("--recipient", "./nobody.asc") * 3), "there is no file ./nobody.asc"),
+        ((*THREE, "--file", "x", "--encrypt-to", AGE), "--file writes a plain snapshot"),
+        ((*THREE, "--file", "x", *("--recipient", f"{AGE},{OTHER_AGE}") * 3), "one --recipient has 2 keys"),
         ((*THREE, "--into", "file:///tmp"), "--into needs a backup from a store"),
     ],
 )

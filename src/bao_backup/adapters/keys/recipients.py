@@ -10,10 +10,13 @@ from collections.abc import Sequence
 
 import pyrage
 
+from bao_backup.core.documents.encryption import parse_recipient
+from bao_backup.core.documents.recipient_lists import read_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import shown_name
 
-_AGE = "age1"
+_KEY_PREFIXES = ("age1", "ssh-")
+_ONE_EACH = "each new key is for one person: give --recipient once for each, with one public key"
 _DOING = "encrypt the new unseal keys"
 
 
@@ -28,31 +31,38 @@ def encrypt_each(texts: Sequence[str], recipients: Sequence[str]) -> list[str]:
 
 
 def encrypt_to(recipient: str, text: str) -> str:
-    """The text for an age recipient, or for the PGP key in the file of that name."""
-    encrypt = _encrypt_by_age if recipient.startswith(_AGE) else _encrypt_by_pgp
-    return b64encode(encrypt(recipient, text.encode())).decode()
+    """The text for an age or SSH public key, or for the PGP key in the file of that name."""
+    is_key = recipient.startswith(_KEY_PREFIXES) and not os.path.isfile(recipient)
+    return b64encode((_encrypt_by_age if is_key else _encrypt_by_pgp)(recipient, text.encode())).decode()
 
 
 def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
-    try:
-        encrypted: bytes = pyrage.encrypt(text, [pyrage.x25519.Recipient.from_str(recipient)])
-    except pyrage.RecipientError:
-        raise ConfigurationError(_DOING, f"{recipient[:80]} is no age recipient") from None
+    key, *more = read_recipients([recipient], "--recipient")
+    if more:
+        raise ConfigurationError(_DOING, f"one --recipient has {1 + len(more)} keys", hint=_ONE_EACH)
+    encrypted: bytes = pyrage.encrypt(text, [parse_recipient(key)])
     return encrypted
 
 
 def _encrypt_by_pgp(recipient: str, text: bytes) -> bytes:
     """Encrypt with gpg. The text goes through a pipe, never through a file or an argument."""
     if not os.path.isfile(recipient):
-        hint = "name a file with a PGP public key, or an age recipient, which begins with age1"
+        hint = "name a file with a PGP public key, or an age or SSH public key"
         raise ConfigurationError(_DOING, f"there is no file {shown_name(recipient)}", hint=hint)
     with tempfile.TemporaryDirectory() as home:
-        options = ["--batch", "--quiet", "--no-options", "--homedir", home, "--trust-model", "always"]
-        command = ["gpg", *options, "--recipient-file", recipient, "--encrypt"]
-        try:
-            done = subprocess.run(command, input=text, capture_output=True, check=False, timeout=60)  # noqa: S603 - no shell
-        except OSError:
-            raise ConfigurationError(_DOING, "gpg is not installed", hint="install GnuPG") from None
+        listed = _gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout
+        done = _gpg(home, "--trust-model", "always", "--recipient-file", recipient, "--encrypt", text=text)
     if done.returncode != 0:
-        raise ConfigurationError(_DOING, f"gpg does not take the key in {recipient[:80]}")
+        raise ConfigurationError(_DOING, f"gpg does not take the key in {shown_name(recipient)}")
+    # gpg takes the first key of a file, and drops the others without a word.
+    if (count := sum(line.startswith(b"pub:") for line in listed.splitlines())) > 1:
+        raise ConfigurationError(_DOING, f"{shown_name(recipient)} has {count} keys", hint=_ONE_EACH)
     return done.stdout
+
+
+def _gpg(home: str, *arguments: str, text: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    command = ["gpg", "--batch", "--quiet", "--no-options", "--homedir", home, *arguments]
+    try:
+        return subprocess.run(command, input=text, capture_output=True, check=False, timeout=60)  # noqa: S603 - no shell
+    except OSError:
+        raise ConfigurationError(_DOING, "gpg is not installed", hint="install GnuPG") from None
