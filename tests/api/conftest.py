@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from tests.harness.age import Person, person
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.api import Catalogue, Server, open_catalogue
@@ -39,7 +40,21 @@ def target(tmp_path: Path) -> str:
     return f"file://{tmp_path}/target"
 
 
+@pytest.fixture(scope="session")
+def owner(tmp_path_factory: pytest.TempPathFactory) -> Person:
+    """The recipient of encrypted backups."""
+    return person(tmp_path_factory.mktemp("owner") / "identity.txt")
+
+
+@pytest.fixture(params=["plain", "encrypted"])
+def encryption(request: pytest.FixtureRequest, owner: Person) -> dict[str, list]:
+    """The arguments of `open_catalogue` for each kind of backup."""
+    if request.param == "plain":
+        return {}
+    return {"encrypt_to": [owner.recipient], "identities": [owner.identity]}
+
+
 @pytest.fixture
-def catalogue(target: str) -> Catalogue:
+def catalogue(target: str, encryption: dict[str, list]) -> Catalogue:
     """The empty catalogue of default/vault."""
-    return open_catalogue(target, "default/vault")
+    return open_catalogue(target, "default/vault", **encryption)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 import time_machine
+from tests.harness.age import person
 
 from bao_backup import api
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -26,9 +27,9 @@ def test_a_backup_can_be_found_verified_and_downloaded(
     result = catalogue.back_up(server)
     (backup,) = catalogue.backups()
     assert backup.key == result.key
-    assert catalogue.find(result.key[-13:-5]) == backup
-    assert catalogue.verify().sha256 == result.sha256
-    assert catalogue.receipt().sha256 == result.sha256
+    assert catalogue.find(result.key.removesuffix(".age")[-13:-5]) == backup
+    assert catalogue.verify().sha256 == catalogue.receipt().sha256
+    assert catalogue.receipt().plain.sha256 == result.sha256
     contents = catalogue.download("latest", tmp_path / "vault.snap")
     assert contents.size == (tmp_path / "vault.snap").stat().st_size == result.size
     assert capfd.readouterr() == ("", "")
@@ -91,7 +92,7 @@ def test_an_exception_of_the_callback_ends_the_operation(
     def show(_: Progress) -> None:
         raise CallersError
 
-    with pytest.raises(BaoBackupError) as caught:
+    with pytest.raises(api.InterruptedRunError) as caught:
         operation(catalogue, server, show)
     assert isinstance(caught.value.__cause__, CallersError)
     assert caught.value.reason == "Interrupted"
@@ -111,6 +112,33 @@ def test_credentials_may_be_given_as_a_mapping() -> None:
     given = {"AWS_ACCESS_KEY_ID": "A", "AWS_SECRET_ACCESS_KEY": "S", "AWS_REGION": "eu-central-1"}
     catalogue = open_catalogue("s3://backups/team-a", "vault", credentials=given)
     assert catalogue.location == "s3://backups/team-a/default/vault"
+
+
+@pytest.mark.parametrize("form", ["{0},{1}", "{0}\n{1}"])
+def test_every_recipient_is_used(target, server, owner, tmp_path, form):
+    """Also in one string, and behind the comment of an SSH key."""
+    text = form.format(person(tmp_path / "ssh", "ed25519").recipient, owner.recipient)
+    for encrypt_to in ([text], text):
+        open_catalogue(target, "vault", encrypt_to=encrypt_to).back_up(server)
+        assert open_catalogue(target, "vault").receipt().recipients[1:] == (owner.recipient,)
+
+
+@pytest.mark.parametrize("encrypt_to", ["", [""], ["recipients.txt"], [Path("recipients.txt")]])
+def test_no_recipient_is_no_plain_backup(target, encrypt_to):
+    """As from a variable that is not set."""
+    with pytest.raises(BaoBackupError, match="encrypt_to"):
+        open_catalogue(target, "vault", encrypt_to=encrypt_to)
+
+
+def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, server, owner, tmp_path):
+    """Also without a callback, and once."""
+    first, new = open_catalogue(target, "vault", encrypt_to=[owner.recipient]), person(tmp_path / "new")
+    first.back_up(server)
+    (tmp_path / "second").mkdir()
+    second = open_catalogue((tmp_path / "second").as_uri(), "vault", encrypt_to=[new.recipient])
+    assert [len(first.copy(second)) for _ in range(2)] == [1, 0]
+    (warning,) = second.warnings
+    assert f"{new.recipient} cannot open 1 of 1" in warning
 
 
 def test_everything_public_is_described() -> None:

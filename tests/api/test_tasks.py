@@ -12,17 +12,23 @@ from bao_backup.api import BaoBackupError, Keys, RetentionPolicy, open_catalogue
 
 
 @pytest.fixture
-def world(tmp_path):
-    """Three backups."""
-    world = World(tmp_path)
-    world.keys = [world.add(day) for day in range(3)]
-    (tmp_path / "second").mkdir()
+def world(tmp_path, encryption):
+    """Three backups, plain or encrypted."""
+    plain, world = World(tmp_path / "plain"), World(tmp_path)
+    for day in range(3):
+        plain.add(day)
+    for folder in (world.target, tmp_path / "second"):
+        folder.mkdir()
+    catalogue = catalogue_in(world.target, **encryption)
+    catalogue_in(plain.target).copy(catalogue)
+    world.keys = sorted(backup.key for backup in catalogue.backups())
+    world.encryption = encryption
     return world
 
 
-def catalogue_in(folder, cluster="default/prod"):
-    """The catalogue of a folder."""
-    return open_catalogue(folder.as_uri(), cluster)
+def catalogue_in(folder, cluster="default/prod", **encryption):
+    """The catalogue of a folder. Upkeep needs no identity."""
+    return open_catalogue(folder.as_uri(), cluster, **encryption)
 
 
 def test_copy_scrub_and_prune(world, capfd):
@@ -85,6 +91,6 @@ def test_a_drill_that_cannot_start(world, capfd, arguments, reason):
     """Nothing is printed, and nothing is written beside the backup. tests/servers has drills that run."""
     before = set(world.target.rglob("*"))
     with pytest.raises(BaoBackupError) as raised:
-        catalogue_in(world.target).drill(**arguments)
+        catalogue_in(world.target, **world.encryption).drill(**arguments)
     assert (raised.value.reason, raised.value.exit_code) == (reason, 1)
     assert (set(world.target.rglob("*")), capfd.readouterr()) == (before, ("", ""))

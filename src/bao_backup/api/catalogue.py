@@ -30,7 +30,7 @@ from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
 from bao_backup.core.catalog.selection import ORDINARY, Selection
 from bao_backup.core.check.report import CheckReport
-from bao_backup.core.documents.encryption import check_recipient
+from bao_backup.core.documents.recipient_lists import read_recipients
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.drill.result import DrillResult
@@ -84,6 +84,7 @@ class Catalogue:
         self._location = location
         self._environment = environment
         self._trusted_keys = trusted
+        self._copy_warnings: tuple[str, ...] = ()
         self._trusted = trusted_keys_of(trusted)
         self._store = store_of_location(location, environment)
         others = (secondary_targets or {}).items()
@@ -99,8 +100,8 @@ class Catalogue:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """Warnings about the target, such as plain HTTP."""
-        return self._location.target.warnings
+        """Warnings about the target, such as plain HTTP, and those of the last copy into it."""
+        return self._location.target.warnings + self._copy_warnings
 
     # --- what is there -------------------------------------------------------------------------
 
@@ -175,8 +176,15 @@ class Catalogue:
     def copy(
         self, into: Catalogue, *, since: datetime | None = None, progress: OnProgress | None = None
     ) -> tuple[VerifiedBackup, ...]:
-        """Copy the good backups that the cluster's catalogue in a second target lacks, and return them."""
-        return tasks.copy(self._selected(), into._selected(), since, progress)
+        """Copy the good backups that the cluster's catalogue in a second target lacks, and return them.
+
+        Without recipients of its own, `into` has those of this catalogue. Read its `warnings` afterwards.
+        """
+
+        def keep(warnings: tuple[str, ...]) -> None:
+            into._copy_warnings = warnings
+
+        return tasks.copy(self._selected(), into._selected(), since, progress, keep)
 
     def plan_prune(self, policy: RetentionPolicy, *, cluster_id: str = "") -> RetentionPlan:
         """What `prune` would keep and drop, and why. Deletes nothing."""
@@ -354,9 +362,8 @@ def open_catalogue(
     Raises BaoBackupError for a target or credentials that cannot work.
     """
     namespace, _, name = cluster.rpartition("/")
-    for recipient in encrypt_to:
-        check_recipient(recipient)
-    parsed = parse_target_url(target).encrypting_to(tuple(encrypt_to))
+    texts = [encrypt_to] if isinstance(encrypt_to, str) else map(str, encrypt_to)
+    parsed = parse_target_url(target).encrypting_to(read_recipients(texts, "encrypt_to"))
     location = BackupLocation(
         target=parsed,
         credentials=CredentialFiles(

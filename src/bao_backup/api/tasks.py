@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 from zoneinfo import available_timezones
 
@@ -38,7 +38,11 @@ def scrub(selected: SelectedBackups, policy: ScrubPolicy, progress: OnProgress |
 
 
 def copy(
-    selected: SelectedBackups, into: SelectedBackups, since: datetime | None, progress: OnProgress | None
+    selected: SelectedBackups,
+    into: SelectedBackups,
+    since: datetime | None,
+    progress: OnProgress | None,
+    keep_warnings: Callable[[tuple[str, ...]], None],
 ) -> tuple[VerifiedBackup, ...]:
     """Copy. If a backup failed, raise its error after the others were copied."""
     doing = f"copy to {into.target.location}"
@@ -50,6 +54,7 @@ def copy(
     order = CopyOrder(selected, destination_of(selected, into.target), Selection(since=since))
     with operation(progress) as context:
         done = COPY.run(order, context)
+        keep_warnings(done.warnings)
         if done.error is not None:
             raise done.error
     _raise_first_failure(doing, done.verdicts)
