@@ -58,6 +58,18 @@ def describe_plain_copies(
         )
 
 
+def describe_encrypted_copies(
+    copied: Collection[str], backups: Sequence[StoredBackup], location: str
+) -> Iterator[str]:
+    """A warning if a fallback's encrypted backups went to a target without recipients."""
+    keys = [b.key for b in backups if b.taken_by_fallback and b.key in copied and is_encrypted(b.key)]
+    if keys:
+        yield (
+            f"{location} has no recipients, but got {count_in_words(len(keys), 'encrypted backup')} from a"
+            f" fallback target, such as {max(keys)}: only the fallback's identities can open these copies"
+        )
+
+
 def _name(recipients: Sequence[str]) -> str:
     first = recipients[0]
     shown = first if len(first) <= _MAX_SHOWN else f"{first.partition(' ')[0]} ...{first[-24:]}"

@@ -41,7 +41,7 @@ from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.doubts import Doubt
 from bao_backup.core.catalog.holds import describe_mark, is_held_by, marked_backups
 from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
+from bao_backup.core.catalog.names import PRE_UPGRADE_KIND, plain_key
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.schedule.duration import format_duration
@@ -123,13 +123,13 @@ def plan_retention(
 
 
 def sparing(plan: Plan, key: str) -> Plan:
-    """The plan without the deletion of the backup that a run has just made.
+    """The plan without the deletion of the backup that a run has just made or copied.
 
     Within one second, backups are ordered by the store's times, and those may be wrong.
     """
     decisions = (
-        _keep(decision.backup, f"made by this run, else: {decision.why}")
-        if decision.backup.key == key and not decision.keep
+        _keep(decision.backup, f"the run's own backup, else: {decision.why}")
+        if plain_key(decision.backup.key) == plain_key(key) and not decision.keep
         else decision
         for decision in plan.decisions
     )

@@ -21,6 +21,7 @@ from bao_backup.core.catalog.copies import (
 from bao_backup.core.catalog.holds import describe_mark
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.retention import sparing
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, encryption_stopped, newest_good
 from bao_backup.core.documents.secondary import PRIMARY
@@ -232,7 +233,10 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
             copies = list_backups(second, prefix)
     error = next((done.error for done in outcomes if done.error), planned.error)
     if error is None and handed_over and rules and rules.prunes:
-        error = _prune(order, rules, copies, context)
+        newest = next(
+            (backup.key for source in planned.sources for backup in newest_good(source.backups)), ""
+        )
+        error = _prune(order, rules, copies, newest, context)
     warnings = [*planned.warnings, *(warning for done in outcomes for warning in done.warnings)]
     warnings += _describe_gap(second, too_old, planned.copies)
     return Copied(
@@ -362,13 +366,17 @@ def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
 
 
 def _prune(
-    order: CopyOrder, rules: SecondaryRules, copies: Sequence[StoredBackup], context: RunContext
+    order: CopyOrder, rules: SecondaryRules, copies: Sequence[StoredBackup], newest: str, context: RunContext
 ) -> BaoBackupError | None:
-    """Apply the second target's retention, by what that target alone holds. Returns why that failed."""
+    """Apply the second target's retention, by what that target alone holds. Returns why that failed.
+
+    The copy of the backup `newest` stays, whatever the store's times say.
+    """
     there = replace(_at(order.selected, order.second), listed=tuple(copies))
     pruning = prune.PruneOrder(there, rules.policy)
     try:
-        done = prune.execute(pruning, prune.plan(pruning, context), context)
+        justified = prune.plan(pruning, context)
+        done = prune.execute(pruning, justified._replace(plan=sparing(justified.plan, newest)), context)
     except BaoBackupError as error:
         return error
     if done.outcome.dropped_count:

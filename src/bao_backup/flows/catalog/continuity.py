@@ -79,9 +79,10 @@ def compare_with_predecessors(
             loss_compared = before.compared or shrunk is not None
         if index_compared and loss_compared:
             break
-    if not predecessors.found and predecessors.doubtful is not None:
-        shrunk, peaks = _find_loss(predecessors.doubtful, receipt, percent, now)
-        return Comparison(shrunk=shrunk, peaks=peaks)
+    if not predecessors.found and (doubtful := predecessors.doubtful) is not None:
+        forked = is_certainly_earlier(doubtful, receipt) and has_forked(doubtful, receipt)
+        shrunk, peaks = _find_loss(doubtful, receipt, percent, now)
+        return Comparison(shrunk, _fork_mark(doubtful, receipt, now) if forked else None, peaks)
     return comparison
 
 
@@ -115,7 +116,7 @@ class _Predecessors:
         #: How many count.
         self.found = 0
         #: The newest one that does not count: of another cluster, adopted, moved or relayed. It can still
-        #: show a loss where none counts, as after the servers were initialised anew.
+        #: show a break where none counts, as after the servers were initialised anew.
         self.doubtful: Receipt | None = None
 
     def __iter__(self) -> Iterator[Receipt]:

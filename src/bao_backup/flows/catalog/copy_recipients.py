@@ -7,7 +7,11 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import is_encrypted, plain_key
-from bao_backup.core.catalog.recipients import describe_other_recipients, describe_plain_copies
+from bao_backup.core.catalog.recipients import (
+    describe_encrypted_copies,
+    describe_other_recipients,
+    describe_plain_copies,
+)
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.catalog.concurrent import concurrently
@@ -39,6 +43,7 @@ def recipient_warnings(
     """
     if not recipients:
         yield from describe_plain_copies(copied, backups, copies, store.location)
+        yield from describe_encrypted_copies(copied, backups, store.location)
         return
     selected = {plain_key(backup.key) for backup in backups}
     earlier = [

@@ -13,6 +13,8 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.continuity import Mark, break_of, is_explained
+from bao_backup.core.catalog.evidence import ShrunkBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.target_url import format_target_url
@@ -20,6 +22,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.inventory_change import AreaChange
 from bao_backup.flows.catalog.continuity import Comparison, compare_with_predecessors, write_mark
+from bao_backup.flows.catalog.holds.accepted import known_breaks
 from bao_backup.ports import Store
 
 
@@ -77,11 +80,19 @@ class InventoryWatch:
             found = compare_with_predecessors(
                 self._store, receipt, self.backups, self._percent, self._trusted
             )
-            for mark in found.marks:
+            for mark in self._new_marks(receipt.key, found.marks, self.backups):
                 write_mark(self._store, receipt.key, receipt.sha256, mark, self._signing_key)
+                if isinstance(mark, ShrunkBackup):
+                    self.lost, self.previous = mark.areas, mark.previous
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
             self.fault = f"not compared with the backup before: {known.why}"
-        if found.shrunk is not None:
-            self.lost, self.previous = found.shrunk.areas, found.shrunk.previous
         return replace(receipt, compared=not self.fault, peaks=found.peaks)
+
+    def _new_marks(self, key: str, marks: Sequence[Mark], backups: Sequence[StoredBackup]) -> list[Mark]:
+        """The marks without those of events that another backup is marked for, or that were accepted."""
+        if not marks:
+            return []
+        others = (backup for backup in backups if backup.key != key)
+        known = known_breaks(self._store, self._prefix, others, self._trusted)
+        return [mark for mark in marks if not is_explained(break_of(key, mark), known, self._percent)]

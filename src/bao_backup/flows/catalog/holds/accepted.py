@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -50,3 +50,15 @@ def acceptances_in(store: Readable, prefix: str, trusted: Sequence[PublicKey]) -
                 (ended,) = named_statements([mark.key], MARKS)
                 what = Break(AttestationKind(ended.what), name.backup, mark.previous, mark.areas)
                 yield Acceptance(what, released.by, released.reason)
+
+
+def known_breaks(
+    store: Readable, prefix: str, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey]
+) -> list[Break]:
+    """What is marked on these backups, or accepted in their folder, and so needs no further mark.
+
+    A later backup meets the same break again if the marked one is damaged or does not count. Raises
+    StorageError.
+    """
+    marked = [found for backup in backups for found in breaks_of(store, backup)]
+    return [*marked, *(accepted.what for accepted in acceptances_in(store, prefix, trusted))]

@@ -17,7 +17,7 @@ from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.flows.catalog.continuity import compare_with_predecessors, write_mark
-from bao_backup.flows.catalog.holds.accepted import acceptances_in, breaks_of
+from bao_backup.flows.catalog.holds.accepted import acceptances_in, known_breaks
 from bao_backup.ports import Reporter, Store
 
 
@@ -89,7 +89,9 @@ class Arrivals:
 
     @cached_property
     def _earlier_breaks(self) -> list[Break]:
-        known = [found for backup in self._backups for found in breaks_of(self._store, backup)]
-        for store in filter(None, (self._store, self._authority)):
-            known += (accepted.what for accepted in acceptances_in(store, self._prefix, self._trusted))
+        known = known_breaks(self._store, self._prefix, self._backups, self._trusted)
+        if self._authority is not None:
+            known += (
+                accepted.what for accepted in acceptances_in(self._authority, self._prefix, self._trusted)
+            )
         return known
