@@ -49,6 +49,15 @@ def test_a_success_is_written_and_answered(run: Run) -> None:
     assert result.started <= result.finished
 
 
+def test_a_run_never_deletes_its_own_backup(run):
+    """Another one of the same second has the same time in the store, and a name that sorts after it."""
+    other = KEY.replace("00000002", "ffffffff")
+    run.site.run(key=other)
+    run.settings = replace(run.settings, retention=RetentionPolicy(max_count=1))
+    assert run.end().result.retention.dropped == (EARLIER,)
+    assert run.site.proven() == {KEY, other}
+
+
 def test_a_failure_is_written_and_answered(run: Run) -> None:
     """With reason, exit code, key, slot and attempts; and the error itself for output."""
     run.bao = MemoryBao(

@@ -176,6 +176,22 @@ TABLE = """
 + 2h                   : the policy has no rule
 - 900h pre-upgrade     : not among the newest 1
 
+## A relayed one pushes out none, and good ones push it out | max_count=2
++ 1h relayed           : newest good backup, within the newest 2 (from a fallback target, unsigned)
++ 2h relayed           : newest good backup, within the newest 2 (from a fallback target, unsigned)
++ 3h relayed           : newest good backup, within the newest 2 (from a fallback target, unsigned)
++ 4h                   : newest good backup, within the newest 2
++ 5h relayed           : within the newest 2 (from a fallback target, unsigned)
++ 6h                   : within the newest 2
+- 7h relayed           : not among the newest 2 (from a fallback target, unsigned)
+
+## A relayed one stands for its day | keep_daily=2
++ 1h                   : newest good backup, daily for 2026-11-22
+- 2h relayed           : no rule keeps it (from a fallback target, unsigned)
++ 24h relayed          : daily for 2026-11-21 (from a fallback target, unsigned)
++ 48h                  : daily for 2026-11-20
+- 72h relayed          : no rule keeps it (from a fallback target, unsigned)
+
 ## A class that nobody knows stays | max_count=1 pre_upgrade.max_count=1
 + 1h                   : newest good backup, within the newest 1
 + 900h by-hand         : the policy does not name the by-hand class
@@ -234,6 +250,7 @@ def read_backup(text: str, number: int) -> StoredBackup:
         modified=read_time(stored[0]) if stored else taken,
         proven=proven,
         kind=kind,
+        relayed="relayed" in words,
     )
 
 

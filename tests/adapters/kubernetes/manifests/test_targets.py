@@ -11,6 +11,7 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.restore.settings import from_environment
+from bao_backup.core.run import environment as run_environment
 
 
 def bucket(name, **more):
@@ -58,6 +59,12 @@ def mounted(objects):
     return {each.get("secretName") or each["claimName"] for each in sources if each}
 
 
+def variables_of(objects):
+    """The environment of the pod's container."""
+    (container,) = objects.job["spec"]["template"]["spec"]["containers"]
+    return {variable["name"]: variable.get("value", "") for variable in container["env"]}
+
+
 def backup(of, target=""):
     """The objects of a backup into this target."""
     return run_objects(of, replace(run_of(of), target=target), OPTIONS)
@@ -103,6 +110,26 @@ def test_a_task_has_the_targets_that_it_works_on(task, target, needs):
     objects = task_objects(cluster(), task_run_name(task, "prod", SLOT, target), OPTIONS, target=target)
     assert mounted(objects) - {"login"} == needs
     assert objects._replace(job=None) == backup(cluster())._replace(job=None)
+
+
+def test_a_copy_during_an_outage_needs_no_primary():
+    """It reads from the fallback, and knows that it does."""
+    name = task_run_name(Task.COPY, "prod", SLOT, "far")
+    objects = task_objects(cluster(), name, OPTIONS, target="far", source="near")
+    assert mounted(objects) - {"login"} == {"near-keys", "far-keys"}
+    settings = run_environment.from_environment(variables_of(objects))
+    assert (settings.target.bucket, settings.fallback, settings.copies.target.bucket) == (
+        "near",
+        "near",
+        "far",
+    )
+
+
+def test_a_fallbacks_backup_has_no_setting_that_an_older_executor_refuses():
+    """`spec.backup.image` may name one."""
+    variables = variables_of(backup(cluster(), "near"))
+    assert run_environment.from_environment(variables).fallback == "near"
+    assert '"fallback"' not in variables["BACKUP_CONFIG"]
 
 
 def test_a_restore_asks_the_other_targets():

@@ -1,0 +1,126 @@
+"""Each target holds retention when a backup does not continue its predecessor there, until `accept`."""
+
+import shutil
+
+import pytest
+from tests.cli.targets import Targets
+from tests.harness.receivers import Hook
+
+TWO = {"retention": {"maxCount": 2}}
+
+
+@pytest.fixture
+def targets(command, world, server, time_machine):
+    """Three targets that keep two backups each, and have them. The cluster has 40 secrets."""
+    targets = Targets(command, world, server.cluster, time_machine)
+    targets.configure(TWO, spare=TWO | {"fallback": True}, offsite=TWO)
+    for number in range(40):
+        server.cluster.write(f"team/{number}", {"a": "b"})
+    targets.full = {targets.back_up(), targets.back_up()}
+    return targets
+
+
+def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
+    """The primary target was emptied at the same time. `accept` finds the marks where they are."""
+    targets.cluster.secrets.clear()
+    shutil.rmtree(targets.folder("primary"))
+    with Hook() as hook:
+        first, *_ = (targets.back_up("--notify", hook.address) for _ in range(3))
+        assert targets.full <= targets.names("offsite") & targets.names("spare")
+        assert f"until you run bao-backup accept {first}" in targets.answer.err
+        assert ("InventoryDropped", "spare") in targets.findings()
+        assert command("accept", first, "-o", "json").json["targets"] == ["spare", "offsite"]
+        targets.back_up("--notify", hook.address)
+        told = [state for state, code, _ in hook.told() if code == "InventoryDropped"]
+    assert told == ["firing", "resolved"]
+    assert (len(targets.names("offsite")), targets.findings()) == (2, set())
+
+
+@pytest.mark.parametrize("accepted", ["before", "after"])
+def test_a_target_that_missed_the_marked_backup(command, targets, accepted):
+    """It gets a later one, after the primary target has pruned the marked one, or found it damaged."""
+    targets.cluster.secrets.clear()
+    with targets.down("offsite"):
+        first = targets.back_up()
+        targets.folder("primary").joinpath(first).write_bytes(b"damaged")
+        assert command("verify", first, "--target-name", "primary").code == 6
+        if accepted == "before":
+            assert command("accept", first).code == 0
+    later = targets.back_up()
+    assert targets.marks("offsite") == (set() if accepted == "before" else {later})
+    if accepted == "after":
+        assert command("accept", first, "--target-name", "primary").code == 0
+        assert targets.marks("offsite") == {later}
+    targets.back_up()
+    assert (targets.marks("offsite"), targets.full & targets.names("offsite")) == (set(), set())
+
+
+def test_an_accepted_loss_does_not_cover_a_larger_one(command, targets):
+    """The first loss happened while the primary target was emptied, so nobody saw it."""
+    for number in range(40, 200):
+        targets.cluster.write(f"team/{number}", {"a": "b"})
+    full = targets.back_up()
+    with targets.down("offsite"), targets.down("spare"):
+        shutil.rmtree(targets.folder("primary"))
+        for left in (30, 0):
+            for number in range(left, 200):
+                targets.cluster.secrets.pop(f"team/{number}", None)
+            last = targets.back_up()
+        assert command("accept", last).code == 0
+    for _ in range(3):
+        targets.back_up()
+    assert full in targets.names("offsite")
+
+
+def test_a_fork_holds_every_backup_in_every_target(command, targets):
+    """Each side may go on making backups, and neither pushes the other's out."""
+    production = targets.cluster.index
+    targets.cluster.index = 30
+    with Hook() as hook:
+        forked = targets.back_up("--notify", hook.address)
+        assert hook.told() == [("firing", "ClusterForked", "default/prod")]
+    sides = f"{forked} has forked: its Raft index 30 is behind {production} in {max(targets.full)}"
+    assert sides in targets.answer.err
+    assert sides in command("health", "--max-age", "1h").out
+    assert " forked " in command("list").out
+    of_copy = targets.back_up()
+    targets.cluster.index = production + 5
+    later = {targets.back_up() for _ in range(3)}
+    assert command("prune").code == 0
+    for name in ("primary", "spare", "offsite"):
+        assert (targets.names(name), targets.marks(name)) == (
+            {*targets.full, forked, of_copy, *later},
+            {forked},
+        )
+    assert targets.findings() == {("ClusterForked", "")}
+    assert "which has forked" in command("show", max(later)).out
+    assert "retention continues" in command("accept", forked).out
+    targets.back_up()
+    assert ([len(targets.names(name)) for name in ("primary", "offsite")], targets.findings()) == (
+        [2, 2],
+        set(),
+    )
+
+
+def test_a_fork_that_a_fallback_takes(command, targets):
+    """The primary target finds it by itself when it returns. One `accept` ends all marks of it."""
+    targets.cluster.index = 30
+    with targets.down("primary"):
+        first, _ = targets.back_up(), targets.back_up()
+    assert targets.marks("spare") == targets.marks("offsite") == {first}
+    own = targets.back_up()
+    assert targets.marks("primary") == {own}
+    assert command("accept", own).code == 0
+    assert [targets.marks(name) for name in ("primary", "spare", "offsite")] == [set()] * 3
+
+
+def test_late_copies_raise_nothing(command, targets):
+    """They arrive after backups with a higher index, and with more data."""
+    targets.configure({}, offsite={})
+    with targets.down("offsite"):
+        for number in range(3):
+            for entry in range(50 * number):
+                targets.cluster.write(f"more/{number}/{entry}", {"a": "b"})
+            last = targets.back_up()
+    assert command("copy", "--since", last[:20]).code == command("copy").code == 0
+    assert (targets.names("offsite"), targets.marks("offsite")) == (targets.names("primary"), set())

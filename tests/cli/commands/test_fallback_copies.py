@@ -1,0 +1,124 @@
+"""The other targets get what a fallback took, and whoever writes to the fallback gains no power over them."""
+
+import shutil
+
+import pytest
+from tests.cli.targets import Targets
+from tests.harness.age import person
+
+TWO = {"retention": {"maxCount": 2}}
+SPARE = TWO | {"fallback": True}
+
+
+@pytest.fixture
+def targets(command, world, server, time_machine):
+    """Not configured yet."""
+    return Targets(command, world, server.cluster, time_machine)
+
+
+def test_the_others_get_them_during_the_outage_and_the_primary_when_it_returns(targets):
+    """Before the fallback's retention deletes them, and although its copies wait for a schedule."""
+    targets.configure({}, spare=SPARE | {"schedule": "0 0 29 2 *"}, offsite={})
+    first = targets.back_up()
+    with targets.down("primary"):
+        outage = [targets.back_up() for _ in range(3)]
+    assert targets.names("offsite") == {first, *outage}
+    last = targets.back_up()
+    assert targets.names("primary") == {first, *outage[1:], last}
+    assert (targets.names("spare"), targets.answer.json["warnings"]) == ({outage[2], last}, [])
+    assert targets.findings() == set()
+
+
+def test_copy_reads_from_every_trusted_target(command, targets):
+    """By hand. Without the primary target it copies what it can, and fails."""
+    targets.configure({}, spare=SPARE, offsite={})
+    first = targets.back_up()
+    own = targets.back_up("--target-name", "spare")
+    with targets.down("primary"):
+        assert command("copy", "--into", "offsite").code == 5
+    assert targets.names("offsite") == {first, own}
+    with targets.down("spare"):
+        assert "backups that only it has were not copied" in command("copy", "--into", "offsite").err
+        assert command("copy", "--into", "primary").code == 5
+    assert command("copy", "--into", "primary").code == 0
+    assert targets.names("primary") == {first, own}
+
+
+@pytest.mark.parametrize("prune", [False, True], ids=["by the runs", "by a prune of its own"])
+def test_nothing_comes_back_that_the_primary_target_has_pruned(command, targets, prune):
+    """Neither the fallback's copies of its backups, nor the fallback's own."""
+    pruner = {"prune": {"schedule": "@daily", "credentialsSecretRef": {"name": "pruner"}}} if prune else {}
+    (targets.world.folder / "secrets/pruner").mkdir()
+    (targets.world.folder / "secrets/pruner/accessKeyId").write_text("unused")
+    targets.configure(TWO | pruner, spare={"fallback": True})
+    targets.back_up()
+    own = targets.back_up("--target-name", "spare")
+    targets.back_up()
+    assert own in targets.names("primary")
+    for _ in range(2):
+        targets.back_up()
+        assert command("prune", "--target-name", "primary").code == 0
+    assert command("copy", "-o", "json").json == []
+    assert (len(targets.names("primary")), len(targets.names("spare"))) == (2, 5)
+
+
+@pytest.mark.parametrize("signed", [False, True], ids=["unsigned", "signed"])
+def test_only_a_signed_backup_justifies_a_deletion_elsewhere(command, world, targets, signed):
+    """Also for a prune that knows only the target's URL. The next backups push the unsigned ones out."""
+    signing = {}
+    if signed:
+        (world.folder / "secrets/signing").mkdir()
+        public = command("key", "generate", "secrets/signing/signing", config=None).out.strip()
+        signing = {"signing": {"secretRef": {"name": "signing"}}, "trustedKeys": [{"publicKey": public}]}
+    targets.configure(TWO | signing, spare={"fallback": True}, offsite=TWO)
+    real = {targets.back_up(), targets.back_up()}
+    own = {targets.back_up("--target-name", "spare") for _ in range(2)}
+    for name in ("primary", "offsite"):
+        assert command("copy", "--into", name).code == 0
+        alone = ("--target", (world.folder / name).as_uri(), "--max-count", "2")
+        assert command("prune", *alone, config=None).code == 0
+        assert targets.names(name) == (own if signed else real | own)
+    later = {targets.back_up(), targets.back_up()}
+    assert targets.names("primary") == targets.names("offsite") == later
+
+
+def test_a_fallback_ends_no_hold_and_no_pin_elsewhere(command, targets):
+    """Not even by the repair that names it as the source."""
+    targets.configure({}, spare={"fallback": True})
+    pinned = targets.back_up()
+    targets.cluster.index -= 5
+    forked = targets.back_up()
+    assert command("pin", pinned).code == command("copy").code == 0
+    for ending in (("unpin", pinned), ("accept", forked)):
+        assert command(*ending, "--target-name", "spare").code == 0
+    targets.back_up("--target-name", "spare")
+    for route in ((), ("--into", "primary"), ("--target-name", "spare", "--into", "primary")):
+        assert command("copy", *route).code == 0
+    assert (targets.marks("primary"), targets.having("primary", "*.pinned-*")) == ({forked}, {pinned})
+
+
+def test_a_fallback_replaces_no_backup_of_the_primary_target(command, targets):
+    """Its writer claims a backup that the primary target holds without a receipt."""
+    targets.configure({}, spare={"fallback": True})
+    name = targets.back_up()
+    own = targets.back_up("--target-name", "spare")
+    (claim,) = targets.folder("spare").glob("*.fallback-*")
+    shutil.copy(claim, claim.with_name(claim.name.replace(own, name)))
+    original = targets.folder("primary") / name
+    original.write_bytes(b"all that is left of it")
+    original.with_name(f"{name}.json").unlink()
+    assert command("copy", "--into", "primary").code == 0
+    assert (targets.names("primary"), original.read_bytes()) == ({own}, b"all that is left of it")
+
+
+def test_an_encrypted_fallback_beside_a_plain_primary_target(world, targets):
+    """Its backups stay encrypted. That is a warning, and no end of encryption."""
+    encrypted = {"target": {"encryption": {"recipients": [person(world.folder / "key").recipient]}}}
+    targets.configure({}, spare=SPARE | encrypted)
+    targets.back_up()
+    own = targets.back_up("--target-name", "spare")
+    targets.back_up()
+    assert targets.having("primary", "*.snap.age") == {own}
+    assert "encrypted" in " ".join(targets.answer.json["warnings"])
+    targets.back_up()
+    assert (targets.answer.json["encryptionStopped"], targets.findings()) == (False, set())

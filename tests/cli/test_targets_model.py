@@ -1,0 +1,283 @@
+"""A seeded history of three targets, with disasters, is held against a model that reads only files."""
+
+import hashlib
+import json
+import random
+import shutil
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import time_machine
+from tests.harness.age import person
+
+#: Each target's `maxCount`. `spare` is a fallback.
+KEEPS = {"primary": 3, "spare": 2, "offsite": 4}
+STEPS = 36
+WEIGHTS = {
+    "back_up": 14,
+    "copy": 2,
+    "prune": 2,
+    "accept": 2,
+    "shrink": 2,
+    "fork": 1,
+    "empty": 1,
+    "take_down": 3,
+    "bring_up": 3,
+    "damage": 2,
+    "delete": 2,
+}
+#: The store's clock is the real one, and retention tolerates a minute of skew.
+FIRST_SKEW, STEP = timedelta(seconds=-25), timedelta(seconds=1.2)
+
+
+@dataclass(frozen=True)
+class Backup:
+    """What the model knows of a backup."""
+
+    name: str
+    sha256: str
+    #: Its place among all backups.
+    number: int
+    #: How many losses and forks came before it.
+    era: int
+    taken_by: str
+
+
+class History:
+    """The real targets, the steps, and what must hold after each one."""
+
+    def __init__(self, command, world, cluster, seed, encrypted):
+        self.command, self.world, self.cluster = command, world, cluster
+        self.chance = random.Random(seed)
+        self.owner = person(world.folder / "identity.txt")
+        self.backups, self.down, self.log = {}, set(), []
+        self.era, self.accepted_era = 0, 0
+        self.deletions = 0
+        places = {name: {"provider": "file", "path": str(world.folder / name)} for name in KEEPS}
+        for name, place in places.items():
+            (world.folder / name).mkdir()
+            place.update({"encryption": {"recipients": [self.owner.recipient]}} if name == encrypted else {})
+        secondaries = [
+            {
+                "name": name,
+                "fallback": name == "spare",
+                "retention": {"maxCount": KEEPS[name]},
+                "target": place,
+            }
+            for name, place in places.items()
+            if name != "primary"
+        ]
+        retention = {"maxCount": KEEPS["primary"]}
+        world.configure(
+            world.document(target=places["primary"], retention=retention, secondaryTargets=secondaries)
+        )
+        cluster.index = 1_000_000
+        for number in range(400):
+            cluster.write(f"app/{number}", {"value": number})
+
+    # --- what the files say ----------------------------------------------------------------------
+
+    def folder(self, target):
+        return self.world.folder / (f"{target}.away" if target in self.down else target) / "default/prod"
+
+    def stored(self, target):
+        """The file of each backup that has its object and its receipt."""
+        files = (*self.folder(target).glob("*.snap"), *self.folder(target).glob("*.snap.age"))
+        return {self.backups[plain(file.name)]: file for file in files if receipt_of(file).exists()}
+
+    def intact(self, target):
+        return {
+            backup
+            for backup, file in self.stored(target).items()
+            if digest(file) == json.loads(receipt_of(file).read_bytes())["sha256"]
+        }
+
+    def marks(self):
+        patterns = ("*.shrunk-*", "*.forked-*")
+        return [
+            file for target in KEEPS for pattern in patterns for file in self.folder(target).glob(pattern)
+        ]
+
+    def up(self):
+        return [target for target in KEEPS if target not in self.down]
+
+    def run(self, *arguments):
+        answer = self.command(*arguments)
+        self.log.append(f"$ {' '.join(arguments)} -> {answer.code}\n{answer.err}")
+        assert answer.code != 8, self.story()
+        return answer
+
+    def story(self):
+        return "\n".join(self.log)
+
+    # --- our steps -------------------------------------------------------------------------------
+
+    def back_up(self):
+        self.cluster.write("counter", {"value": len(self.backups)})
+        answer = self.run("backup", "-o", "json")
+        assert (answer.code == 0) is not self.down.issuperset({"primary", "spare"}), self.story()
+        if answer.code == 0:
+            result, name = answer.json, plain(answer.json["key"].rpartition("/")[2])
+            taken_by = result["target"] or "primary"
+            self.backups[name] = backup = Backup(
+                name, result["sha256"], len(self.backups), self.era, taken_by
+            )
+            assert all(backup in self.intact(target) for target in self.up()), self.story()
+
+    def copy(self):
+        self.run("copy", "--into", self.chance.choice(list(KEEPS)))
+
+    def prune(self):
+        self.run("prune")
+
+    def accept(self):
+        if marks := [mark for mark in self.marks() if not mark.parts[-4].endswith(".away")]:
+            name = self.chance.choice(sorted(marks)).name.partition(".snap")[0]
+            if self.run("accept", name).code == 0:
+                self.accepted_era = max(self.accepted_era, self.backups[f"{name}.snap"].era)
+                assert not [
+                    m
+                    for t in self.up()
+                    for m in self.marks()
+                    if m.parent == self.folder(t) and name in m.name
+                ]
+
+    # --- what befalls the cluster and the targets ------------------------------------------------
+
+    def shrink(self):
+        paths = sorted(path for path in self.cluster.secrets if path.startswith("app/"))
+        if len(paths) > 20:
+            for path in paths[len(paths) // 3 :]:
+                del self.cluster.secrets[path]
+            self.era += 1
+
+    def fork(self):
+        self.cluster.index -= 10_000
+        self.era += 1
+
+    def empty(self):
+        target = self.chance.choice(list(KEEPS))
+        self.log.append(f"emptied {target}")
+        shutil.rmtree(self.folder(target).parent, ignore_errors=True)
+
+    def take_down(self):
+        if self.up():
+            target = self.chance.choice(self.up()[:1] + self.up())
+            (self.world.folder / target).rename(self.world.folder / f"{target}.away")
+            self.down.add(target)
+
+    def bring_up(self):
+        for target in self.down:
+            (self.world.folder / f"{target}.away").rename(self.world.folder / target)
+        self.down.clear()
+
+    def damage(self):
+        if file := self.some_file():
+            body = bytearray(file.read_bytes())
+            body[len(body) // 2] = (body[len(body) // 2] + 1) % 256
+            file.write_bytes(body)
+
+    def delete(self):
+        if file := self.some_file():
+            for victim in self.chance.choice(([file], [receipt_of(file)], [file, receipt_of(file)])):
+                self.log.append(f"deleted {victim.name}")
+                victim.unlink()
+
+    def some_file(self):
+        stored = self.stored(self.chance.choice(list(KEEPS)))
+        file = self.chance.choice(sorted(stored.values())) if stored else None
+        self.log.append(f"the victim is {file}")
+        return file
+
+    # --- what must hold --------------------------------------------------------------------------
+
+    def step(self, name):
+        self.log.append(f"--- {name}; down: {sorted(self.down)}")
+        before = {target: self.intact(target) for target in KEEPS}
+        getattr(self, name)()
+        if name in {"back_up", "copy", "prune", "accept"}:
+            self.check_deletions(before)
+        self.check_reading()
+        self.check_health()
+
+    def check_deletions(self, before):
+        """A backup loses its last copy only where enough newer ones continue it."""
+        after = set().union(*(self.intact(target) for target in KEEPS))
+        for target, had in before.items():
+            for backup in had - after:
+                self.deletions += 1
+                successors = [
+                    newer
+                    for newer in self.stored(target)
+                    if newer.number > backup.number
+                    and newer.era <= max(backup.era, self.accepted_era)
+                    and newer.taken_by in {"primary", target}
+                ]
+                assert len(successors) >= KEEPS[target], f"{self.story()}\n{backup} is lost in {target}"
+
+    def check_reading(self):
+        """Every backup with a good copy is read by its name. The others are found out."""
+        readable = set().union(*(self.intact(target) for target in self.up()))
+        self.unreadable = {backup for target in self.up() for backup in self.stored(target)} - readable
+        file = self.world.folder / "read.snap"
+        for backup in sorted(readable | self.unreadable, key=lambda backup: backup.number):
+            file.unlink(missing_ok=True)
+            answer = self.command("download", backup.name, str(file), *self.owner.option)
+            story = f"{self.story()}\n{backup}: {answer.err}"
+            assert (answer.code == 0) is (backup in readable), story
+            assert backup not in readable or digest(file) == backup.sha256, story
+
+    def check_health(self):
+        """OK means: all targets answer, nothing is held or unreadable, and each has the newest backups."""
+        with time_machine.travel(datetime.now(UTC) + timedelta(hours=2)):
+            answer = self.command("health", "--max-age", "24h")
+        self.healthy = answer.code == 0
+        if self.healthy:
+            assert (self.down, self.marks(), self.unreadable) == (set(), [], set()), self.story()
+            newest = sorted(self.intact("primary"), key=lambda backup: -backup.number)
+            for target, count in KEEPS.items():
+                assert set(newest[: min(count, 2)]) <= self.stored(target).keys(), f"{self.story()}\n{target}"
+
+
+def plain(name):
+    """A backup's name in every target."""
+    return name.removesuffix(".age")
+
+
+def receipt_of(file):
+    """The file of a backup's receipt."""
+    return file.with_name(f"{file.name}.json")
+
+
+def digest(file):
+    """The SHA-256 of a file."""
+    return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
+@pytest.fixture
+def begin(command, world, server, time_machine):
+    """Begins a history. Each step of it takes a second of its own, since keys have whole seconds."""
+
+    def history(seed, encrypted):
+        time_machine.move_to(datetime.now(UTC) + FIRST_SKEW)
+        begun = History(command, world, server.cluster, seed, encrypted)
+
+        def take(*steps):
+            for name in steps:
+                time_machine.shift(STEP)
+                begun.step(name)
+
+        return begun, take
+
+    return history
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("seed", "encrypted"), list(enumerate(("", "offsite", "primary") * 2)))
+def test_a_history_of_disasters(begin, seed, encrypted):
+    """No step of ours loses a backup, every good copy is readable, and `health` is OK only if all is well."""
+    history, take = begin(seed, encrypted)
+    take(*["back_up"] * 5)
+    assert (history.healthy, history.deletions) == (True, 1), "the checks must not pass idly"
+    take(*history.chance.choices(list(WEIGHTS), list(WEIGHTS.values()), k=STEPS))
