@@ -141,6 +141,23 @@ def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, serv
     assert f"{new.recipient} cannot open 1 of 1" in warning
 
 
+def test_a_plain_target_is_repaired_from_an_encrypted_one(target, server, owner, tmp_path):
+    """It does not inherit the recipients of its secondary target."""
+    (tmp_path / "second").mkdir()
+    keys = {"encrypt_to": [owner.recipient], "identities": [owner.identity]}
+    second = open_catalogue((tmp_path / "second").as_uri(), "vault", **keys)
+    first = open_catalogue(target, "vault", secondary_targets={"off": second})
+    key = first.back_up(server).key
+    first.copy(second)
+    file = tmp_path / "target" / key
+    whole = file.read_bytes()
+    file.write_bytes(whole[:-1])
+    with pytest.raises(BaoBackupError):
+        first.verify(key)
+    second.copy(first)
+    assert (file.read_bytes() == whole, list((tmp_path / "target").rglob("*.age"))) == (True, [])
+
+
 def test_everything_public_is_described() -> None:
     """By a docstring."""
     for name in api.__all__:

@@ -184,7 +184,9 @@ class Catalogue:
         def keep(warnings: tuple[str, ...]) -> None:
             into._copy_warnings = warnings
 
-        return tasks.copy(self._selected(), into._selected(), since, progress, keep)
+        # A primary target does not inherit from its secondary ones.
+        repairs = any(other.location == self._location for other in into._targets.other_sources)
+        return tasks.copy(self._selected(), into._selected(), since, progress, keep, inherits=not repairs)
 
     def plan_prune(self, policy: RetentionPolicy, *, cluster_id: str = "") -> RetentionPlan:
         """What `prune` would keep and drop, and why. Deletes nothing."""

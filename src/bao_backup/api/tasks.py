@@ -43,15 +43,21 @@ def copy(
     since: datetime | None,
     progress: OnProgress | None,
     keep_warnings: Callable[[tuple[str, ...]], None],
+    *,
+    inherits: bool,
 ) -> tuple[VerifiedBackup, ...]:
-    """Copy. If a backup failed, raise its error after the others were copied."""
+    """Copy. If a backup failed, raise its error after the others were copied.
+
+    With `inherits`, a second target without recipients has those of the first.
+    """
     doing = f"copy to {into.target.location}"
     if into.prefix != selected.prefix:
         why = f"a copy keeps its key, which begins with {selected.prefix}/"
         raise ConfigurationError(doing, why, hint="open the second catalogue with this prefix and cluster")
     if since is not None and since.tzinfo is None:
         raise ConfigurationError(doing, "`since` has no time zone")
-    order = CopyOrder(selected, destination_of(selected, into.target), Selection(since=since))
+    second = destination_of(selected, into.target) if inherits else into.target
+    order = CopyOrder(selected, second, Selection(since=since))
     with operation(progress) as context:
         done = COPY.run(order, context)
         keep_warnings(done.warnings)
