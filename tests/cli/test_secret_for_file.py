@@ -46,6 +46,7 @@ SECRETS = {
     "long": f"eyJ.{MARK * 1000}",
 }
 DEAD = "127.0.0.1:9"
+WITHHELD = "may be a secret"
 
 pytestmark = pytest.mark.usefixtures("server")
 
@@ -68,7 +69,8 @@ def leaks(command, world, monkeypatch):
                 patch.setenv(name, value)
             answer = command(*words, config=None)
         assert answer.code != 8 or "InternalError" not in answer.err, answer.err
-        run.withheld |= "not shown" in answer.out + answer.err
+        assert not re.search("no such option|missing (argument|option)", answer.err), answer.err
+        run.withheld |= WITHHELD in answer.out + answer.err
         # The document has the secret, and so has the copy that a manager keeps of it.
         documents = (world.config.name, "state.db")
         files = (file for file in world.folder.rglob("*") if file.is_file())
@@ -97,6 +99,14 @@ TRIED = [
 ]
 #: Only a backup with such a seal makes a command read them. `test_the_files_of_automatic_seals` has those.
 OF_OTHER_SEALS = {"--static-key", "--transit-token", "--transit-ca"}
+#: These commands end here before they read the file, or do not need it.
+UNREAD = {
+    ("policy", "--secrets"),
+    ("root-token", "--ca-file"),
+    ("discard", "--unseal-keys"),
+    ("backup", "--trusted-key"),
+    ("check", "--trusted-key"),
+}
 #: What a command needs to come to its files.
 ARGUMENTS = {
     **dict.fromkeys(("show", "verify", "inspect", "prove", "drill", "secrets list"), "latest"),
@@ -106,12 +116,12 @@ ARGUMENTS = {
     "diff": "latest latest",
     "download": "latest got.snap",
     "reseal": "latest --file resealed.snap --shares 1 --threshold 1",
-    "restore": "--latest --dry-run --wait 0s",
+    "restore": "--latest --yes --wait 0s",
     "backup": "--wait 0s",
     "copy": f"--into s3://bucket?endpoint=http://{DEAD}",
     "prune": "--max-count 5",
     "health": "--max-age 1h",
-    "trigger": "prod",
+    "init": "--file new.yaml",
     "secrets get": "latest secret/x",
     "secrets diff": "latest latest",
     "secrets history": "secret/x",
@@ -127,14 +137,25 @@ def words_for(name, option, world, server):
     if name == "dev-server":
         return [name, *["--certificate", "keys.txt"] * (flag == "--key")]
     if flag == "--kubeconfig":
-        return [*name.split(), *(["prod"] if name == "trigger" else []), "--kubernetes"]
+        return [
+            name,
+            *{"trigger": ["prod"], "restore": ["--latest", "--yes", "--cluster", "a/b"]}.get(name, ()),
+            "--kubernetes",
+        ]
+    if name == "root-token":
+        return [name, "--to", f"https://{DEAD}"]
+    if flag == "--secrets":
+        target = {"bucket": "bucket", "endpoint": f"http://{DEAD}", "credentialsSecretRef": {"name": "store"}}
+        world.configure(world.document(target=target))
     if flag == "--credentials":
         words += ["--target", f"s3://bucket?endpoint=http://{DEAD}", "--cluster", "prod"]
     elif flag in {"--config", "--secrets"} or "--target" not in has:
         words += ["--config", str(world.config)] * (flag != "--config" and "--config" in has)
     else:
         words += ["--target", world.target.as_uri(), *["--cluster", "prod"] * ("--cluster" in has)]
-    if "--token-file" in has and "--config" not in words and flag != "--config":
+    if "--token-file" in has and (
+        name == "secrets restore" or ("--config" not in words and flag != "--config")
+    ):
         words += [
             "--address" if "--address" in has else "--to",
             f"https://{DEAD}" if flag == "--ca-file" else server.address,
@@ -154,13 +175,14 @@ def test_an_option_and_its_variable(leaks, world, server, flag):
     commands = [(name, option) for name, option in TRIED if option.opts[0] == flag]
     for number, (name, option) in enumerate(commands):
         words = words_for(name, option, world, server)
+        leaks.withheld = False
         for secret in forms if number == 0 else [forms[number % len(forms)]]:
             values = [secret, f"team={secret}"] if flag == "--namespace-keys" else [secret]
             for value in values:
                 found += [(name, line) for line in leaks(*words, f"{flag}={value}")]
                 found += [(name, line) for line in leaks(*words, **{variable_of(name, option): value})]
+        assert leaks.withheld or flag in OF_OTHER_SEALS or (name, flag) in UNREAD, name
     assert found == []
-    assert leaks.withheld or flag in OF_OTHER_SEALS
 
 
 @pytest.mark.parametrize("secret", SECRETS.values(), ids=SECRETS)
@@ -172,7 +194,7 @@ def test_the_files_of_automatic_seals(secret):
         ("transit", KeySource(transit=(url,), transit_token=file)),
         ("transit", KeySource(transit=(url,), transit_token=Path(__file__), transit_ca=file)),
     ):
-        with pytest.raises(api.BaoBackupError, match="not shown") as raised:
+        with pytest.raises(api.BaoBackupError, match=WITHHELD) as raised:
             keys._find_whole_keys(load_aes_gcm(), seal)[0].decrypt([SealBlob(ciphertext=b"vault:v1:eA==")])
         assert MARK not in "".join(traceback.format_exception(raised.value))
 
@@ -275,7 +297,7 @@ def job_leaks(variables, leaks):
             read()
         except api.BaoBackupError as error:
             texts += [error.message, *traceback.format_exception(error)]
-    leaks.withheld |= any("not shown" in text for text in texts)
+    leaks.withheld |= any(WITHHELD in text for text in texts)
     return [text for text in texts if MARK in text]
 
 
@@ -332,8 +354,7 @@ def test_a_field_of_a_document(leaks, world, field):
             with_field(world, field, secret)
             assert leaks("backup", *config, "--wait", "0s", "--notify", hook.address) == []
             assert (
-                leaks("check", *config) + leaks("restore", *config, "--latest", "--dry-run", "--wait", "0s")
-                == []
+                leaks("check", *config) + leaks("restore", *config, "--latest", "--yes", "--wait", "0s") == []
             )
         told = [request.body.decode() for request in hook.accepted]
     assert told
@@ -369,7 +390,7 @@ def test_a_manager(leaks, command, world, given):
             manager.terminate()
             finish(manager)
     assert found + leaks("status", *state) == []
-    assert leaks.withheld or "not shown" in Path("serve.log").read_text()
+    assert leaks.withheld or WITHHELD in Path("serve.log").read_text()
 
 
 def arguments_of_the_api():

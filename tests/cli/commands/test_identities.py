@@ -11,8 +11,11 @@ import pytest
 from tests.cli.commands.test_encryption import encrypt_to, flip, lines_of, place, take
 from tests.core.snapshot.archives import GENUINE
 from tests.harness.age import age, person
+from tests.harness.certificates import Authority
 
 from bao_backup import api
+from bao_backup.adapters.openbao.connection import tls_context
+from bao_backup.api.server import access_of
 from bao_backup.pipes import as_pipe, reading_once
 from bao_backup.user_input import read_bytes
 
@@ -44,6 +47,17 @@ def test_each_identity_gets_a_verdict(command, world, people):
     assert (code, lines["unproven"]["state"]) == (0, "Warning")
     code, lines = check(command, anna, ben)
     assert (code, lines["identity 2"]["state"], "unproven" in lines) == (0, "Passed", False)
+
+
+def test_a_key_that_is_not_supported_gets_a_verdict(command, world, people):
+    """Other commands pass it over."""
+    anna, ben, _ = people
+    encrypt_to(world, anna)
+    take(command)
+    ben.identity.write_text("AGE-PLUGIN-YUBIKEY-1QQQQQQQQ")
+    code, lines = check(command, anna, ben)
+    assert (code, "not supported" in lines["identity 2"]["words"]) == (1, True)
+    assert command("inspect", "latest", *ben.option, *anna.option).code == 0
 
 
 def test_a_rotation_needs_both_identities(command, world, people):
@@ -85,6 +99,9 @@ def test_drills_need_their_own_identity(command, world, people):
     drills = {"schedule": "@daily", "server": {"binary": "/usr/bin/bao"}}
     world.configure(world.document(restoreTest=drills))
     assert "drill identity" not in check(command)[1]
+    off = [{"name": "off", "target": place(world, "off", anna)}]
+    world.configure(world.document(restoreTest=drills, secondaryTargets=off))
+    assert check(command)[0] == 0
     encrypt_to(world, anna, restoreTest=drills)
     code, lines = check(command, anna)
     assert (code, "identitySecretRef" in lines["drill identity"]["remedy"]) == (1, True)
@@ -191,6 +208,33 @@ def test_a_program_uses_its_pipes_many_times(world, server, people, piped):
         catalogue = api.open_catalogue(url, name, identities=[identity], encrypt_to=[anna.recipient])
         made = catalogue.back_up(api.Server(addresses=(server.address,), token_file=token))
         assert catalogue.download("latest", world.folder / name).sha256 == made.sha256
+
+
+def test_a_client_key_from_a_pipe(tmp_path, piped):
+    """OpenSSL reads it by its name, for each connection to a cluster."""
+    authority = Authority(tmp_path / "ca")
+    own, other = authority.issue("own"), authority.issue("other")
+    certificate, key, wrong = (Path(piped(file)) for file in (own.certificate, own.key, other.key))
+
+    def load(key):
+        tls_context(access_of(api.Server(("https://127.0.0.1:9",), client_certificate=(certificate, key))))
+
+    for _ in range(2):
+        load(key)
+        with pytest.raises(api.BaoBackupError, match="its own key"):
+            load(wrong)
+
+
+def test_a_token_helper_is_asked_once(command, world, server, monkeypatch):
+    """It may ask a person, and a restore logs in several times."""
+    take(command)
+    (helper := world.folder / "helper").write_text("#!/bin/sh\necho >> asked\ncat secrets/token/token\n")
+    helper.chmod(0o700)
+    (world.folder / ".bao").write_text(f'token_helper = "{helper}"')
+    monkeypatch.setenv("HOME", str(world.folder))
+    monkeypatch.setenv("BAO_ADDR", server.address)
+    answer = command("restore", "--target", world.target.as_uri(), "--latest", "--yes", config=None)
+    assert (answer.code, (world.folder / "asked").read_text()) == (0, "\n"), answer.err
 
 
 def write_into(pipe, content):

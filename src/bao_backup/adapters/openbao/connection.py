@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import http.client
 import os
 import socket
@@ -246,7 +247,9 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
             why = "the key belongs to another certificate"
         raise ConfigurationError(doing, why) from error
     except OSError as error:
-        raise ConfigurationError(doing, explain(error, 0)) from error
+        # OpenSSL tries to seek in a pipe, and Python then reports that in place of the real cause.
+        why = "expected a PEM certificate, and its own key without a password"
+        raise ConfigurationError(doing, why if error.errno == errno.ESPIPE else explain(error, 0)) from error
     return context
 
 

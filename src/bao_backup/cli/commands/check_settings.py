@@ -52,7 +52,13 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         leader_wait=leader_wait,
     )
     others = _other_recipients(source)
-    order = replace(prepared.order, schedule=schedule, suspended=suspended, other_recipients=others)
+    order = replace(
+        prepared.order,
+        schedule=schedule,
+        suspended=suspended,
+        other_recipients=others,
+        is_primary=source.target_name in {None, PRIMARY},
+    )
     return prepared._replace(order=order)
 
 

@@ -57,6 +57,8 @@ class CheckOrder(Value, frozen=True, kw_only=True):
     recipients: tuple[str, ...] = ()
     #: Those of the cluster's other targets, by the target's name.
     other_recipients: Mapping[str, tuple[str, ...]] = {}
+    #: Drills read the primary target, so only its encryption calls for an identity.
+    is_primary: bool = True
 
 
 class CheckFlow:
@@ -150,7 +152,7 @@ class CheckFlow:
         """A manager's drills have only what the document gives them, whatever --identity says here."""
         order, listed, read = self._order, self._store.listed, self._drill_identities
         newest = next((backup for backup in (listed[1] if listed else ()) if backup.good), None)
-        if not order.recipients and not (newest and is_encrypted(newest.key)):
+        if not order.is_primary or not (order.recipients or (newest and is_encrypted(newest.key))):
             return
         if read is None:
             self._lines.add(drill_without_identity(f"{order.namespace}/{order.name}"))

@@ -27,10 +27,10 @@ from bao_backup.ports.identity import Identity
 
 AGE_MAGIC = b"age-encryption.org/v1\n"
 #: The limits of a header. 16 recipients with the largest accepted key, RSA of 4096 bits, need 12 KiB in 210
-#: lines; 16 post-quantum recipients in a file of age need 25 KiB in 400. The library parses the header again
-#: after each line, and answers no signal meanwhile, so the number of lines decides how long it takes.
-MAX_HEADER_BYTES = 64 * 1024
-MAX_HEADER_LINES = 1024
+#: lines. The library parses the header again after each line, and answers no signal meanwhile, so its time
+#: grows with the product of both.
+MAX_HEADER_BYTES = 32 * 1024
+MAX_HEADER_LINES = 512
 #: The last line of a header.
 _HEADER_END = re.compile(rb"\n---[^\n]*\n")
 

@@ -381,10 +381,10 @@ def test_too_little_without_a_document(site: RestoreWorld, arguments: str, why: 
 @pytest.mark.parametrize("option", ["--token-file", "--ca-file"])
 def test_a_file_that_is_not_there_is_told_before_anything_is_read(site: RestoreWorld, option: str) -> None:
     """The error names the option. Verifying a backup may take an hour."""
-    answer = site.command("restore", "--latest", "--yes", option, "nowhere")
+    answer = site.command("restore", "--latest", "--yes", option, "nowhere.txt")
     assert answer.code == 1
     assert answer.err.splitlines() == [answer.complaint]
-    assert f"{option} nowhere is not there, or may not be read; name a file" in answer.complaint
+    assert f"{option} nowhere.txt is not there, or may not be read; name a file" in answer.complaint
 
 
 def test_a_file_and_a_server_are_enough(site: RestoreWorld) -> None:

@@ -37,6 +37,7 @@ from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.restore import RestoreOutcome
+from bao_backup.file_names import shown_name
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice
 from bao_backup.flows.catalog.find import LATEST
@@ -159,5 +160,5 @@ def _check_files(choice: RestoreChoice) -> None:
     """Raise ConfigurationError for missing files, before a large backup is read."""
     for option, path in (("--token-file", choice.token_file), ("--ca-file", choice.ca_file)):
         if path is not None and not os.access(path, os.R_OK):
-            why = f"{option} {path} is not there, or may not be read"
+            why = f"{option} {shown_name(path)} is not there, or may not be read"
             raise ConfigurationError(DOING, why, hint="name a file that may be read")
