@@ -54,6 +54,8 @@ class History:
         self.backups, self.down, self.log = {}, set(), []
         self.era, self.accepted_era = 0, 0
         self.deletions = 0
+        #: For each backup, its files in the targets that were up when it was last read.
+        self.read = {}
         places = {name: {"provider": "file", "path": str(world.folder / name)} for name in KEEPS}
         for name, place in places.items():
             (world.folder / name).mkdir()
@@ -222,6 +224,11 @@ class History:
         self.unreadable = {backup for target in self.up() for backup in self.stored(target)} - readable
         file = self.world.folder / "read.snap"
         for backup in sorted(readable | self.unreadable, key=lambda backup: backup.number):
+            paths = (path for target in self.up() for path in self.folder(target).glob(f"{backup.name}*"))
+            state = {(path, path.stat().st_mtime_ns) for path in paths}
+            if self.read.get(backup) == state:
+                continue
+            self.read[backup] = state
             file.unlink(missing_ok=True)
             answer = self.command("download", backup.name, str(file), *self.owner.option)
             story = f"{self.story()}\n{backup}: {answer.err}"

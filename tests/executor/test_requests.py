@@ -52,10 +52,12 @@ def add_older(site, hours, padding=0, last=SLOT):
         backup_key(PREFIX, slot, "0000000a"): slot for slot in (last - timedelta(hours=n + 2) for n in hours)
     }
     for key, slot in slots.items():
+        receipt = replace(model, key=key, slot=slot, started=slot, stream_started=slot, finished=slot)
+        age = (site.clock.now() - slot).total_seconds()
+        site.clock.pass_(-age)
         site.store.create(key, site.earlier)
-        site.store.create(
-            receipt_key(key), encode_receipt(replace(model, key=key, slot=slot)) + b" " * padding
-        )
+        site.store.create(receipt_key(key), encode_receipt(receipt) + b" " * padding)
+        site.clock.pass_(age)
     return list(slots)
 
 

@@ -175,19 +175,13 @@ def find_copies(source: ClusterSelection, key: str, context: RunContext) -> tupl
 
 
 def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
-    """Select the named cluster, or else all of the configuration or the target. One may have no backups.
+    """Select the named cluster, or else all of the target. One may have no backups.
 
     A target without any backup gives the cluster that `backup` would write there. Listings have tiers.
     """
     check_together(source)
     if source.target is None:
-        if source.config is None or source.cluster:
-            return [select_backups(source, tiers=True)]
-        every = load_settings_of_all(source.config, source.secrets)
-        return [
-            select_backups(replace(source, cluster=f"{each.namespace}/{each.name}"), tiers=True)
-            for each in every
-        ]
+        return [select_backups(source, tiers=True)]
     target = replace(open_target(source), tiers=True)
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     found = [] if source.cluster else _here(target, _every_cluster(target))
