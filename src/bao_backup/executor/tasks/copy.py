@@ -125,19 +125,20 @@ class Copied:
     """What a copy did."""
 
     location: str
-    verdicts: list[VerifiedBackup]
+    routes: Sequence[RouteOutcome]
     #: Why the run ended before all were copied.
     error: BaoBackupError | None
     warnings: tuple[str, ...]
-    #: How many of the selected backups have no copy because they are not good.
-    left_out: int
-    #: How many were not copied completely, because they are in an archive tier.
-    archived: int = 0
     #: How many good backups have no copy because they are older than the selection.
     too_old: int = 0
     #: The locations that it was compared with.
     sources: tuple[str, ...] = ()
     holds: Holds = field(default_factory=Holds)
+
+    @property
+    def verdicts(self) -> list[VerifiedBackup]:
+        """Those of all routes."""
+        return [verified for route in self.routes for verified in route.verdicts]
 
 
 def open_second(settings: RunSettings | None, environment: Mapping[str, str] | None = None) -> OpenTarget:
@@ -241,11 +242,9 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
     warnings += _describe_gap(second, too_old, planned.copies)
     return Copied(
         second.location,
-        [verified for done in outcomes for verified in done.verdicts],
+        outcomes,
         error,
         (*dict.fromkeys(warnings), *_describe_own_holds(second, copies, planned.sources)),
-        sum(done.left_out for done in outcomes),
-        sum(done.archived for done in outcomes),
         len({plain_key(backup.key) for backup in too_old}),
         tuple(source.selected.target.location for source in planned.sources),
         _holds_in(second, copies),
@@ -255,7 +254,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
 def not_due(order: CopyOrder, planned: CopyPlan) -> Copied:
     """The outcome of a copy that waits for its schedule. The holds in its target are still news."""
     warnings = tuple(_describe_own_holds(order.second, planned.copies, planned.sources))
-    return Copied(order.second.location, [], None, warnings, 0, holds=_holds_in(order.second, planned.copies))
+    return Copied(order.second.location, (), None, warnings, holds=_holds_in(order.second, planned.copies))
 
 
 def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
@@ -283,10 +282,10 @@ def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
 def _describe_success(done: Copied) -> str:
     size = size_in_words(sum(verified.size for verified in done.verdicts))
     gaps = []
-    if done.left_out:
-        gaps.append(describe_left_out(done.left_out))
-    if done.archived:
-        gaps.append(f"left out: {count_in_words(done.archived, 'archived backup')}")
+    if left_out := sum(route.left_out for route in done.routes):
+        gaps.append(describe_left_out(left_out))
+    if archived := sum(route.archived for route in done.routes):
+        gaps.append(f"left out: {count_in_words(archived, 'archived backup')}")
     if done.too_old:
         gaps.append(f"left out: {count_in_words(done.too_old, 'backup')} older than maxAge or --since")
     copied = f"{count_in_words(len(done.verdicts), 'backup')} copied ({size})"

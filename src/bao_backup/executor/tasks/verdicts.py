@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
+from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
@@ -35,7 +36,9 @@ def result_of_verdicts(
     bad = [each for each in verified if each.verdict is VerifyVerdict.FAILED]
     first = bad[0] if bad else None
     others = f"; {len(bad) - 1} more failed" if len(bad) > 1 else ""
-    own = [f"{each.key}: {each.message}" for each in verified if each.message and each != first]
+    # That a snapshot is another tool's is a remark, and no warning.
+    ours = (each for each in verified if each in bad or is_backup_key(each.key))
+    own = [f"{each.key}: {each.message}" for each in ours if each.message and each != first]
     return Result(
         outcome=Outcome.FAILED if first else Outcome.SUCCEEDED,
         reason=first.reason if first else reason,
