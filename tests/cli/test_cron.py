@@ -76,14 +76,14 @@ def test_a_good_secondary_is_no_all_clear_for_the_primary(command, world, hook):
 
 @pytest.mark.usefixtures("server")
 def test_a_fallbacks_copy_is_no_all_clear_for_the_primary(command, world, hook):
-    """It becomes "latest" once the primary's is recorded as damaged."""
+    """`verify` turns to it only once the primary's damaged backup is discarded."""
     (second := world.folder / "second").mkdir()
     target = {"name": "second", "target": {"provider": "file", "path": str(second)}, "fallback": True}
     world.configure(world.document(secondaryTargets=[target]))
     key = command("backup", "-o", "json").json["key"]
     flip(world.target / key, -20)
     line = ("verify", "latest", "--notify", hook.address)
-    assert [command(*line).code, command(*line).code] == [6, 0]
+    assert [command(*line).code, command(*line).code] == [6, 5]
     assert command("discard", key, "--yes").code == 0
     assert command(*line).code == 0
     assert [state for state, _, _ in hook.told()] == ["firing", "firing", "resolved"]

@@ -34,6 +34,9 @@ REASONS: dict[str, frozenset[str]] = {
         {"Keys", "KeySource"}
     ),
     "a webhook's JSON keeps its fields, also for a finding that is over": frozenset({"Finding", "Notice"}),
+    "a cluster in a target, open to work on, and only described to print its permissions": frozenset(
+        {"SelectedBackups", "PolicyRequest"}
+    ),
     "a hold ends, and its release is a record that stays": frozenset({"Hold", "Release"}),
     "a report shows a part of each receipt": frozenset({"Receipt", "ReportedBackup"}),
     "retention as a document says it, with bounds and defaults, and as the plan needs it": frozenset(
