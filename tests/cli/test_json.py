@@ -60,7 +60,12 @@ def test_accept(command, world):
     keys = [world.add(0), world.add(1)]
     for key in keys:
         (world.target / attestation_key(key, AttestationKind.SHRUNK, FIRST + DAY)).write_text("{}")
-    assert command("accept", keys[1], *JSON).json == {"key": keys[1], "stillShrunk": keys[:1]}
+    assert command("accept", keys[1], *JSON).json == {
+        "key": keys[1],
+        "targets": ["primary"],
+        "stillShrunk": keys[:1],
+        "stillForked": [],
+    }
 
 
 def test_key_generate(command):

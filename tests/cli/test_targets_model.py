@@ -3,6 +3,7 @@
 import hashlib
 import json
 import random
+import re
 import shutil
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -96,10 +97,14 @@ class History:
         }
 
     def marks(self):
-        patterns = ("*.shrunk-*", "*.forked-*")
-        return [
-            file for target in KEEPS for pattern in patterns for file in self.folder(target).glob(pattern)
-        ]
+        """The marks in the targets that are up. One holds nothing once its backup and receipt are gone."""
+        marks = (mark for target in self.up() for mark in self.folder(target).glob("*.json"))
+        return sorted(
+            mark
+            for mark in marks
+            if (found := re.fullmatch(r"(.*)\.(shrunk|forked)-.*", mark.name))
+            and any(mark.with_name(found[1] + suffix).exists() for suffix in ("", ".json"))
+        )
 
     def up(self):
         return [target for target in KEEPS if target not in self.down]
@@ -134,16 +139,11 @@ class History:
         self.run("prune")
 
     def accept(self):
-        if marks := [mark for mark in self.marks() if not mark.parts[-4].endswith(".away")]:
-            name = self.chance.choice(sorted(marks)).name.partition(".snap")[0]
-            if self.run("accept", name).code == 0:
-                self.accepted_era = max(self.accepted_era, self.backups[f"{name}.snap"].era)
-                assert not [
-                    m
-                    for t in self.up()
-                    for m in self.marks()
-                    if m.parent == self.folder(t) and name in m.name
-                ]
+        if marks := self.marks():
+            name = self.chance.choice(marks).name.partition(".snap")[0]
+            assert self.run("accept", name).code == 0, self.story()
+            assert not [mark for mark in self.marks() if name in mark.name], self.story()
+            self.accepted_era = max(self.accepted_era, self.backups[f"{name}.snap"].era)
 
     # --- what befalls the cluster and the targets ------------------------------------------------
 
@@ -232,8 +232,8 @@ class History:
             file.unlink(missing_ok=True)
             answer = self.command("download", backup.name, str(file), *self.owner.option)
             story = f"{self.story()}\n{backup}: {answer.err}"
-            assert (answer.code == 0) is (backup in readable), story
-            assert backup not in readable or digest(file) == backup.sha256, story
+            # A snapshot without its receipt may be read, too.
+            assert digest(file) == backup.sha256 if answer.code == 0 else backup not in readable, story
 
     def check_health(self):
         """OK means: all targets answer, nothing is held or unreadable, and each has the newest backups."""
@@ -242,9 +242,9 @@ class History:
         self.healthy = answer.code == 0
         if self.healthy:
             assert (self.down, self.marks(), self.unreadable) == (set(), [], set()), self.story()
-            newest = sorted(self.intact("primary"), key=lambda backup: -backup.number)
-            for target, count in KEEPS.items():
-                assert set(newest[: min(count, 2)]) <= self.stored(target).keys(), f"{self.story()}\n{target}"
+            newest = set(list(self.backups.values())[-min(KEEPS.values()) :]) & self.intact("primary")
+            for target in KEEPS:
+                assert newest <= self.stored(target).keys(), f"{self.story()}\n{target} lacks a copy"
 
 
 def plain(name):

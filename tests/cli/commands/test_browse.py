@@ -14,7 +14,7 @@ KEYS = ("--unseal-keys", "keys")
     ("words", "why"),
     [
         ([GENUINE, *KEYS, "--", "no-such-program"], "run no-such-program: there is no such program"),
-        ([GENUINE, *KEYS, "bao", "status"], "unexpected extra arguments (bao status)"),
+        ([GENUINE, "--unseal-keys", "keys.txt", "bao", "status"], "unexpected extra arguments (bao status)"),
         ([GENUINE, "--", "true"], "one of --unseal-keys, --static-key, --transit and --kms is needed"),
         ([*KEYS, "--", "true", "--help", "-v"], "find the snapshot latest: the file does not exist"),
     ],

@@ -54,7 +54,7 @@ SOURCE = [
     "get",  # what the server's records are compared with
 ]
 SENT = 5
-SAFETY = ["get", "sweep", "list", "put", "get", "head", "create", "head", "list"]
+SAFETY = ["list", "get", "sweep", "list", "put", "get", "head", "create", "head", "list"]
 #: To compare with: the data from before.
 SAFETY_AGAIN = ["head", "get"]
 BAO = [

@@ -66,8 +66,8 @@ class Serve:
         ended = self.site.begin("trigger", NAME, "--wait", *self.state).wait(180)
         assert ended.code == 0, ended.err
         last = self.manager.status()[NAME]["lastSuccessfulBackup"]
-        if not last.get("target"):
-            wait_until("both copies", lambda: self._copies() >= copies + 2, seconds=180)
+        expected = copies + (1 if last.get("target") else 2)
+        wait_until("the copies to the other targets", lambda: self._copies() >= expected, seconds=180)
         (cluster,) = self.site.begin("status", *self.state, "-o", "json").wait().json["clusters"]
         of_targets = (each for each in cluster["findings"] if each["code"] != "CredentialExpiring")
         return last["key"], last.get("target", ""), {each.get("subject") or "primary" for each in of_targets}

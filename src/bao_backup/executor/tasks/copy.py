@@ -134,6 +134,8 @@ class Copied:
     #: The locations that it was compared with.
     sources: tuple[str, ...] = ()
     holds: Holds = field(default_factory=Holds)
+    #: Whether the first route led the other way, into the primary target.
+    handover: bool = False
 
     @property
     def verdicts(self) -> list[VerifiedBackup]:
@@ -248,6 +250,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         len({plain_key(backup.key) for backup in too_old}),
         tuple(source.selected.target.location for source in planned.sources),
         _holds_in(second, copies),
+        planned.handover is not None,
     )
 
 
@@ -290,8 +293,12 @@ def _describe_success(done: Copied) -> str:
         gaps.append(f"left out: {count_in_words(done.too_old, 'backup')} older than maxAge or --since")
     copied = f"{count_in_words(len(done.verdicts), 'backup')} copied ({size})"
     if gaps:
-        return f"{copied} to {done.location}; {'; '.join(gaps)}"
-    return f"{copied}: {done.location} is up to date with {' and '.join(done.sources)}"
+        parts = [f"{copied} to {done.location}", *gaps]
+    else:
+        parts = [f"{copied}: {done.location} is up to date with {' and '.join(done.sources)}"]
+    if done.handover:
+        parts.append(f"{len(done.routes[0].verdicts)} of the copies went from there to the primary target")
+    return "; ".join(parts)
 
 
 def _list_first(order: CopyOrder, copies: Sequence[StoredBackup]) -> Source:

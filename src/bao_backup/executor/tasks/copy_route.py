@@ -82,8 +82,14 @@ def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
     """Copy what the destination lacks. There, a copy that lost more than `percent` of a mount is marked."""
     source, destination, target = route.source, route.destination, route.destination.target
     there = {plain_key(copy.key) for copy in route.copies if copy.good}
-    left_out = sum(not backup.good and plain_key(backup.key) not in there for backup in route.wanted)
-    warnings = [describe_left_out(left_out)] if left_out else []
+    left_out = [backup for backup in route.wanted if not backup.good and plain_key(backup.key) not in there]
+    # An object without a receipt never was a backup, and may stay for ever.
+    broken = sum(backup.damaged or backup.lost for backup in left_out)
+    warnings = (
+        [f"left out: {count_in_words(broken, 'damaged or lost backup')} (bao-backup list)"] if broken else []
+    )
+    if len(left_out) > broken:
+        context.reporter.report(describe_left_out(len(left_out)))
     authority = None if route.role is Role.FALLBACK else source.store
     flow = CopyFlow(
         source.store,
@@ -128,7 +134,7 @@ def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
             f"left out: {count}, as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
-    return RouteOutcome(verdicts, error, tuple(warnings), left_out, len(archived))
+    return RouteOutcome(verdicts, error, tuple(warnings), len(left_out), len(archived))
 
 
 def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import datetime
 
 from bao_backup.core.catalog.attestation import SigningKey
@@ -129,10 +130,11 @@ class SafetyBackup:
         if place == self._settings.source and is_encrypted(proposal.stored.key):
             if recipients := proven_recipients(proposal.receipt, self._context.identities):
                 return recipients
-        elif not seems_encrypted(store, place.prefix):
-            return ()
         elif self._settings.uid:  # a document says what it wants
-            self.warnings += (_IN_PLAINTEXT,)
+            with suppress(StorageError):  # the listing serves only a warning
+                self.warnings += (_IN_PLAINTEXT,) if seems_encrypted(store, place.prefix) else ()
+            return ()
+        elif not seems_encrypted(store, place.prefix):
             return ()
         why = "backups there are encrypted, and no recipients are known for this one"
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"
