@@ -124,3 +124,35 @@ def test_late_copies_raise_nothing(command, targets):
             last = targets.back_up()
     assert command("copy", "--since", last[:20]).code == command("copy").code == 0
     assert (targets.names("offsite"), targets.marks("offsite")) == (targets.names("primary"), set())
+
+
+@pytest.mark.parametrize("event", ["loss", "fork"])
+def test_a_break_right_after_an_outage(targets, event):
+    """Only the fallback's backup shows it. In the primary target, that arrives after its successor."""
+    with targets.down("primary"):
+        for number in range(100):
+            targets.cluster.write(f"new/{number}", {"a": "b"})
+        fuller = targets.back_up()
+    if event == "fork":
+        targets.cluster.index -= 50
+    else:
+        for number in range(100):
+            del targets.cluster.secrets[f"new/{number}"]
+    first, *_ = (targets.back_up() for _ in range(4))
+    for name in ("primary", "spare", "offsite"):
+        assert (fuller in targets.names(name), targets.marks(name)) == (True, {first}), name
+
+
+def test_a_loss_after_the_fallback_was_emptied(targets):
+    """The other secondary target has the only copy of what was written during the outage."""
+    with targets.down("primary"):
+        for number in range(100):
+            targets.cluster.write(f"new/{number}", {"a": "b"})
+        fuller = targets.back_up()
+    shutil.rmtree(targets.folder("spare"))
+    for number in range(100):
+        del targets.cluster.secrets[f"new/{number}"]
+    for _ in range(3):
+        targets.back_up()
+    assert fuller in targets.names("offsite")
+    assert targets.findings() == {("InventoryDropped", "offsite")}

@@ -122,3 +122,17 @@ def test_an_encrypted_fallback_beside_a_plain_primary_target(world, targets):
     assert "encrypted" in " ".join(targets.answer.json["warnings"])
     targets.back_up()
     assert (targets.answer.json["encryptionStopped"], targets.findings()) == (False, set())
+
+
+def test_a_pin_in_the_fallback_undoes_no_unpin(command, targets):
+    """The primary target prunes the backup before the fallback hears of the `unpin`."""
+    targets.configure(TWO, spare=SPARE)
+    with targets.down("primary"):
+        own = targets.back_up()
+        assert command("pin", own).code == 0
+    for _ in range(3):
+        targets.back_up()
+    assert own in targets.names("primary")
+    assert command("unpin", own).code == 0
+    targets.back_up()
+    assert own not in targets.names("primary") | targets.names("spare")

@@ -48,7 +48,11 @@ CASES = {
     "an unknown cluster id": ([backup(0, 100, cluster=NO_ID), backup(10, 5, cluster=NO_ID)], None),
     "an adopted one is ahead": ([backup(0, 100), backup(10, 900, trigger=None), backup(20, 110)], None),
     "an adopted one hides no fork": ([backup(0, 100), backup(10, 1, trigger=None), backup(20, 50)], 100),
-    "a relayed one is ahead": ([backup(0, 100), backup(10, 900, relayed=True), backup(20, 110)], None),
+    "a relayed one is ahead": ([backup(0, 100), backup(10, 900, relayed=True), backup(20, 110)], 900),
+    "a long outage hides no fork": (
+        [backup(0, 100), *(backup(n, n, relayed=True) for n in range(1, 60)), backup(60, 60)],
+        100,
+    ),
     "a relayed one hides no fork": ([backup(0, 100), backup(10, 1, relayed=True), backup(20, 50)], 100),
     "only a relayed one": ([backup(0, 100, relayed=True), backup(10, 50)], 100),
     "a resealed one is ahead": ([backup(0, 100), backup(10, 900, kind="break-glass"), backup(20, 110)], None),

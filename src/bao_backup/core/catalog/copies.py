@@ -76,11 +76,12 @@ def offered_by_fallback(
 
     Whoever writes to the fallback can claim that of any name. So a backup of a class that retention never
     deletes stays there, and an unsigned one replaces nothing that came from elsewhere. Of the statements,
-    only signatures and pins go along: the other target judges a backup by itself.
+    only signatures and pins go along, and no hold in the fallback brings a backup back that the other
+    target has pruned.
     """
     taken = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
     own = (
-        replace(backup, attestations=_offered_statements(backup), unknown=())
+        _as_offered(backup)
         for backup in backups
         if backup.taken_by_fallback
         and backup.kind not in KINDS_BY_NAME
@@ -131,6 +132,7 @@ def kept_there(
     return tuple(backup for backup in wanted if backup.key not in dropped)
 
 
-def _offered_statements(backup: StoredBackup) -> tuple[str, ...]:
+def _as_offered(backup: StoredBackup) -> StoredBackup:
     names = named_statements(backup.attestations, {AttestationKind.TAKEN, PINNED})
-    return tuple(attestation_key(*name) for name in names)
+    statements = tuple(attestation_key(*name) for name in names)
+    return replace(backup, attestations=statements, unknown=(), pinned_until=None, shrunk=False, forked=False)

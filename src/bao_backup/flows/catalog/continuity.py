@@ -7,6 +7,8 @@ from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup import __version__
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
@@ -66,7 +68,9 @@ def compare_with_predecessors(
         for backup in good_backups(backups)
         if backup.taken <= max(name.taken, taken) and plain_key(backup.key) != plain_key(receipt.key)
     ]
-    predecessors = _Predecessors(store, receipt, taken, earlier, trusted)
+    # A long outage leaves many relayed ones, and each was compared with the one before it.
+    surplus = {backup.key for backup in [b for b in earlier if b.relayed][_MAX_PREDECESSORS:]}
+    predecessors = _Predecessors(store, receipt, taken, [b for b in earlier if b.key not in surplus], trusted)
     comparison, index_compared, loss_compared = Comparison(), False, False
     for before in predecessors:
         if not index_compared and is_certainly_earlier(before, receipt):
@@ -79,11 +83,19 @@ def compare_with_predecessors(
             loss_compared = before.compared or shrunk is not None
         if index_compared and loss_compared:
             break
-    if not predecessors.found and (doubtful := predecessors.doubtful) is not None:
-        forked = is_certainly_earlier(doubtful, receipt) and has_forked(doubtful, receipt)
-        shrunk, peaks = _find_loss(doubtful, receipt, percent, now)
-        return Comparison(shrunk, _fork_mark(doubtful, receipt, now) if forked else None, peaks)
+    if not predecessors.found and not comparison.marks and predecessors.doubtful is not None:
+        return compare_pair(predecessors.doubtful, receipt, percent)
     return comparison
+
+
+def compare_pair(before: Receipt, after: Receipt, percent: int) -> Comparison:
+    """Compare a backup with one earlier backup."""
+    now = after.finished
+    if now is None:
+        return Comparison()
+    forked = is_certainly_earlier(before, after) and has_forked(before, after)
+    shrunk, peaks = _find_loss(before, after, percent, now)
+    return Comparison(shrunk, _fork_mark(before, after, now) if forked else None, peaks)
 
 
 def write_mark(
@@ -113,10 +125,10 @@ class _Predecessors:
         self._taken = taken
         self._earlier = earlier[:_MAX_RECEIPTS]
         self._trusted = trusted
-        #: How many count.
+        #: How many count, apart from relayed ones.
         self.found = 0
-        #: The newest one that does not count: of another cluster, adopted, moved or relayed. It can still
-        #: show a break where none counts, as after the servers were initialised anew.
+        #: The newest one that does not count: of another cluster, adopted or moved. It can still show a
+        #: break where none counts, as after the servers were initialised anew.
         self.doubtful: Receipt | None = None
 
     def __iter__(self) -> Iterator[Receipt]:
@@ -143,9 +155,12 @@ class _Predecessors:
             return None
         if (receipt.taken or backup.taken) > self._taken:
             return None
-        if backup.relayed or doubt_about(backup, receipt, cluster_id=self._cluster_id) is not None:
+        if doubt_about(backup, receipt, cluster_id=self._cluster_id) is not None:
             self.doubtful = self.doubtful or receipt
             return None
+        if backup.relayed:
+            # It may show a break, but must hide none: the comparison goes on to the one before it.
+            return replace(receipt, compared=False)
         self.found += 1
         return receipt
 

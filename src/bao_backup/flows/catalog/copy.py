@@ -185,11 +185,12 @@ class CopyFlow:
     def _in_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
         """The newest first, since time may run out. Across a loss or a fork, the oldest first.
 
-        Then the mark is on the first backup after the break, and every later one finds its predecessor.
+        Then the mark is on the first backup after the break, and every later one finds its predecessor. A
+        fallback's marks stay there, so its backups always go oldest first.
         """
         if len(backups) < 2 or self._arrivals is None:
             return backups
-        has_break = any(backup.marked for backup in backups)
+        has_break = any(backup.marked or backup.taken_by_fallback for backup in backups)
         with suppress(StorageError, VerificationError):  # its copy meets the error again, and reports it
             has_break = has_break or bool(
                 self._arrivals.missing_marks(read_receipt(self._source, backups[0].key))

@@ -65,7 +65,9 @@ class InventoryWatch:
         command = (
             f"bao-backup secrets list {join(where)} {self.previous.rpartition('/')[2]} --raw --unseal-keys -"
         )
-        return (*(area.loss_in_words for area in self.lost), f"the paths of these mounts: {command}")
+        losses = (area.loss_in_words for area in self.lost)
+        hold = "retention keeps all older backups until you accept this loss with bao-backup accept"
+        return (*losses, f"the paths of these mounts: {command}", hold)
 
     def compare(self, receipt: Receipt) -> Receipt:
         """Mark the backup if it has shrunk or forked. Returns the receipt, which notes that it was compared.
