@@ -268,3 +268,45 @@ def test_a_backup_of_a_fallback_is_expected_in_every_other_target(world, command
         for finding in findings:
             assert command(*re.search(r"bao-backup (copy.*) with", finding["remedy"])[1].split()).code == 0
         assert command("health").code == 0
+
+
+def test_a_primary_that_lost_the_newest_backup_is_a_warning(site):
+    """Its receipt is gone, too, so only the copy tells of it. The remedy brings it back."""
+    site.configure()
+    for day in (0, 1):
+        site.back_up(day, copy_after=0.1)
+    site.at(1, 0.2)
+    for file in list(site.world.target.rglob(f"{FIRST + DAY:%F}*")):
+        file.unlink()
+    answer = site.command("health", "-o", "json", "--max-age", "3d")
+    (finding,) = answer.json["clusters"][0]["findings"]
+    assert (answer.code, finding["code"]) == (1, "PrimaryTargetFailing")
+    assert site.command(*finding["remedy"].rpartition("bao-backup ")[2].split()).code == 0
+    assert site.findings("--max-age", "3d") == set()
+
+
+@pytest.mark.parametrize(("mounted", "code"), [(True, 2), (False, 3)])
+def test_a_lost_primary_leads_to_the_copy(site, mounted, code):
+    """Nobody must conclude that all backups are gone."""
+    site.configure()
+    site.back_up(0, copy_after=0.1)
+    site.at(0, 0.2)
+    shutil.rmtree(site.world.target)
+    if mounted:
+        site.world.target.mkdir()
+    answer = site.command("health")
+    assert (answer.code, "--target-name second reads it" in answer.out) == (code, True), answer.out
+
+
+def test_a_damaged_copy_is_named_with_its_target(site):
+    """No copy replaces it, since the original is gone. The remedy discards it in that target."""
+    site.configure()
+    for day in (0, 1):
+        site.back_up(day, copy_after=0.1)
+    for file in list(site.world.target.rglob(f"{FIRST:%F}*")):
+        file.unlink()
+    site.copy_of(0).unlink()
+    (finding,) = site.command("health", "-o", "json").json["clusters"][0]["findings"]
+    assert finding["message"].startswith("in the target second, ")
+    assert site.command(*finding["remedy"].rpartition("bao-backup ")[2].split(), "--yes").code == 0
+    assert site.findings() == set()

@@ -72,6 +72,14 @@ def remedy_of(reason: str) -> str:
     return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else of_job)
 
 
+def remedy_of_damaged_copy(message: str, target: str) -> str:
+    """What to do about the bad or missing backup in a secondary target that the message names."""
+    return (
+        f"with the cluster's document, repair it: bao-backup copy --into {target}; if that leaves it out, "
+        f"remove it: bao-backup discard {backup_named_in(message)} --target-name {target}"
+    )
+
+
 def remedy_of_damage(message: str) -> str:
     """What to do about the bad or missing backup that the message names."""
     return (

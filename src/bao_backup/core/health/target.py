@@ -25,7 +25,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.copies import CopyRules, OverdueCopy, copy_rules, overdue_copies
 from bao_backup.core.health.finding import Code, Finding, found, worst_first
 from bao_backup.core.health.objectives import Subject, judge_objectives
-from bao_backup.core.health.remedies import remedy_of_damage
+from bao_backup.core.health.remedies import remedy_of_damage, remedy_of_damaged_copy
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.text import count_in_words, duration_in_words, time_in_words
 
@@ -109,9 +109,17 @@ def findings_across(
     own = {name: target_findings(*held[:3], max_age, now) for name, held in answered.items()}
     late = {name for name in own if any(each.code is Code.BACKUP_OVERDUE for each in own[name])}
     silent = next((each for each in trusted.values() if isinstance(each, BaoBackupError)), None)
+    ahead = _newer_elsewhere(answered, newest, now)
     if silent is not None and (best in late or best not in own):
-        raise silent
+        if ahead is None:
+            raise silent
+        raise type(silent)(silent.doing, silent.why, hint=f"{silent.hint}; {ahead.description}") from silent
     findings = [each for each in own[best] if each.code is Code.BACKUP_OVERDUE]
+    if ahead and findings:
+        findings = [replace(each, message=f"{each.message}; {ahead.description}") for each in findings]
+    elif ahead and silent is None and not _is_listed(ahead.backup, [answered[name] for name in trusted]):
+        why = f"the primary target lacks the newest backup; {ahead.description}"
+        findings.append(found(Code.PRIMARY_TARGET_FAILING, ahead.backup.taken, why, remedy=ahead.remedy))
     for name, held in answered.items():
         others = [each for each in own[name] if each.code is not Code.BACKUP_OVERDUE]
         # Copies may be archived.
@@ -123,7 +131,7 @@ def findings_across(
         overdue = overdue_copies(originals, held.backups, rules, max_age, now) if rules else []
         if not any(each.code is Code.SCRUB_FAILED for each in others):
             others += _damage(held, overdue, rules, now)
-        findings += (each if name == PRIMARY else replace(each, subject=name) for each in others)
+        findings += (each if name == PRIMARY else _in_secondary(name, each) for each in others)
         if overdue:
             findings.append(_lacks_copies(name, overdue))
         elif (
@@ -138,6 +146,52 @@ def findings_across(
     findings += _holds(answered)
     findings += _failing_targets(seen, best, newest, now)
     return newest, worst_first(findings)
+
+
+class _NewerBackup(NamedTuple):
+    """A good backup in a secondary target that is newer than `latest`."""
+
+    target: str
+    backup: StoredBackup
+
+    @property
+    def description(self) -> str:
+        return f"the target {self.target} has {self.backup.key}: --target-name {self.target} reads it"
+
+    @property
+    def remedy(self) -> str:
+        slot = f"{self.backup.taken:%Y-%m-%dT%H:%M:%SZ}"
+        return (
+            "take a new backup; or, if this one is yours, bring it back with the cluster's document: "
+            f"bao-backup copy --target-name {self.target} --into {PRIMARY} --since {slot} --until {slot}"
+        )
+
+
+def _newer_elsewhere(
+    answered: Mapping[str, SeenTarget], newest: StoredBackup | None, now: datetime
+) -> _NewerBackup | None:
+    """The newest backup of all targets, if `newest` is older."""
+    newer = (
+        _NewerBackup(name, held.newest)
+        for name, held in answered.items()
+        if held.newest and (newest is None or held.newest.taken > newest.taken)
+        # One that arrived during the listings may have reached the primary target after it was listed.
+        if held.newest.modified <= now
+    )
+    return max(newer, key=lambda candidate: candidate.backup.taken, default=None)
+
+
+def _is_listed(backup: StoredBackup, targets: Sequence[SeenTarget]) -> bool:
+    """Whether one of the targets has the backup in any state. A broken one has a finding of its own."""
+    return any(plain_key(listed.key) == plain_key(backup.key) for held in targets for listed in held.backups)
+
+
+def _in_secondary(name: str, finding: Finding) -> Finding:
+    """Say which target a finding is about: the same backup may be whole in the primary one."""
+    finding = replace(finding, subject=name, message=f"in the target {name}, {finding.message}")
+    if finding.remedy == remedy_of_damage(finding.message):
+        return replace(finding, remedy=remedy_of_damaged_copy(finding.message, name))
+    return finding
 
 
 def _max_age_of(spec: BackupSpec | None, newest: StoredBackup | None, now: datetime) -> timedelta:
