@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -56,6 +57,10 @@ class OpenTarget:
     def location(self) -> str:
         """The location for messages, such as "s3://bucket/prefix"."""
         return f"{self.store.location}/{self.path_prefix}".rstrip("/")
+
+    def announcing_listing(self, reporter: Reporter) -> AbstractContextManager[None]:
+        """Say that this target is awaited, if the block takes long."""
+        return announcing_wait(reporter, lambda: f"{self.location} to list the backups")
 
     def clusters(self) -> tuple[ClusterBackups, ...]:
         """Every cluster's backups, from one LIST. Clusters below a longer path prefix come last."""
@@ -111,11 +116,12 @@ class SelectedBackups:
 
         return read_signing_key(Path(self.signing_file))
 
-    def backups(self) -> tuple[StoredBackup, ...]:
-        """The cluster's backups, newest first, from one LIST."""
+    def backups(self, reporter: Reporter | None = None) -> tuple[StoredBackup, ...]:
+        """The cluster's backups, newest first, from one LIST. The `reporter` is told of a long wait."""
         if self.listed is not None:
             return self.listed
-        return catalogue(self.target.objects(self.prefix), self.prefix)
+        with self.target.announcing_listing(reporter) if reporter else nullcontext():
+            return catalogue(self.target.objects(self.prefix), self.prefix)
 
     def find(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
         """The backup that `key` names, or "latest". Raises as `flows.catalog.find.find_backup`."""
@@ -138,9 +144,10 @@ class SelectedBackups:
     @property
     def recorder(self) -> Recorder:
         """How damage of these backups is recorded."""
-        return Recorder(self.target.target, lambda: self.signing_key, self._describe_repair)
+        return Recorder(self.target.target, lambda: self.signing_key, self.describe_repair)
 
-    def _describe_repair(self, key: str) -> str:
+    def describe_repair(self, key: str) -> str:
+        """How to repair the backup `key` here from another target. Empty if none has a good copy."""
         lookup = self.lookup()
         return lookup.describe_repair(key, self.target_name) if lookup else ""
 
@@ -148,7 +155,7 @@ class SelectedBackups:
         if key in self.found:
             return self.found[key]
         try:
-            with announcing_wait(reporter, lambda: f"{self.target.location} to list the backups"):
+            with self.target.announcing_listing(reporter):
                 return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)
         except StorageError as error:
             if holder := self.describe_holder(LATEST if key in {OLDEST, RANDOM} else key):

@@ -160,6 +160,34 @@ def test_verify_never_substitutes_and_prints_the_repair(command, world, key, fau
     assert {name for name in world.files() if name.endswith(".snap")} == {*before, key}
 
 
+def test_a_lost_backup_is_pinned_after_the_printed_repair(command, world, key):
+    """Its receipt is still there."""
+    (world.target / key).unlink()
+    refused = command("pin", key)
+    assert (refused.code, "its receipt is there, the backup is not" in refused.err) == (1, True)
+    assert command(*printed(refused.err)).code == 0
+    assert command("pin", key).code == 0
+
+
+def test_discard_names_a_good_copy_before_it_asks(command, world, key):
+    """The repair makes the backup whole again."""
+    flip(world.target / key, -6)
+    answer = command("discard", key)
+    assert (answer.code, "need not be discarded" in answer.err) == (1, True)
+    assert command(*printed(answer.err)).code == 0
+    assert (world.target / key).read_bytes() == BODY
+
+
+def test_upkeep_of_an_empty_primary_leads_to_the_copies(command, world, key):
+    """The command that `copy` prints refills it."""
+    shutil.rmtree(world.target)
+    world.target.mkdir()
+    assert command(*printed(command("verify", "--all").err)).code == 0
+    refill = command("copy").complaint.rpartition("bao-backup ")[2].split()
+    assert command(*refill).code == 0
+    assert (world.target / key).read_bytes() == BODY
+
+
 def test_a_drill_never_substitutes(command, world, key):
     """It fails before it needs a server."""
     (world.target / key).unlink()
@@ -237,6 +265,44 @@ def test_a_hung_target_that_decides_nothing_is_not_awaited(command, world, hung)
     answer = command("inspect", "latest")
     assert (answer.code, STANDS_IN in answer.err) == (0, True)
     assert ("hung is slow to answer" in answer.err, "did not answer" in answer.err) == (True, False)
+
+
+def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, world, hung):
+    """The primary target is empty."""
+    world.add(1)
+    shutil.move(world.target, world.folder / "far")
+    world.target.mkdir()
+    add_target(world, hung, "hung")
+    add_target(world, place(world, "far"))
+    answer = command("inspect", "latest")
+    assert (answer.code, printed(answer.err)[-1], "did not answer" in answer.err) == (5, "far", False)
+
+
+@pytest.mark.parametrize("task", ["scrub", "prune", "copy"])
+def test_a_task_says_which_store_it_waits_for(world, task):
+    """The store refuses the request, but only after the first message."""
+    messages = []
+    with closing(socket.create_server(("127.0.0.1", 0))) as listener:
+        url = f"s3://slow?endpoint=http://127.0.0.1:{listener.getsockname()[1]}&pathStyle=true"
+        keys = {"AWS_ACCESS_KEY_ID": "nobody", "AWS_SECRET_ACCESS_KEY": "nobody"}
+        slow = api.open_catalogue(url, "default/prod", credentials=keys)
+        near = api.open_catalogue(world.target.as_uri(), "default/prod")
+
+        def refuse(progress):
+            messages.append(progress.message)
+            with listener.accept()[0] as connection:
+                connection.recv(65536)
+                connection.sendall(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
+
+        listener.settimeout(10)
+        tasks = {
+            "scrub": lambda: slow.scrub(progress=refuse),
+            "prune": lambda: slow.prune(api.RetentionPolicy(keep_daily=1), progress=refuse),
+            "copy": lambda: near.copy(slow, progress=refuse),
+        }
+        with pytest.raises(api.BaoBackupError):
+            tasks[task]()
+    assert messages == ["waiting for s3://slow to list the backups"]
 
 
 def test_a_wait_for_a_fallback_is_announced(world, hung):

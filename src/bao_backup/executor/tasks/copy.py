@@ -166,7 +166,8 @@ def check_same_keys(selected: SelectedBackups, url: str) -> None:
     prefix = parse_target_url(url).path_prefix.strip("/")
     if prefix not in ("", first):
         why = f"a copy keeps its key, which begins with {first or selected.namespace}/"
-        raise ConfigurationError(f"copy to {url}", why, hint=f"leave {prefix} out of --into")
+        hint = f"leave {prefix} out of --into; to move backups below {prefix}, copy their folders with rclone"
+        raise ConfigurationError(f"copy to {url}", why, hint=hint)
 
 
 def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
@@ -175,8 +176,9 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
     same_folder = not second.target.provider.facts.remote and second.store.location == selected.store.location
     if (same_folder or order.into_primary) and not (order.into_primary and order.fallbacks):
         raise _same_place(second)
-    copies = list_backups(second, selected.prefix)
-    fallbacks, silent = _list_fallbacks(order)
+    with second.announcing_listing(context.reporter):
+        copies = list_backups(second, selected.prefix)
+    fallbacks, silent = _list_fallbacks(order, context)
     if order.into_primary:
         return CopyPlan(fallbacks, copies, None, next(iter(silent.values()), None), ())
     warnings = tuple(
@@ -184,7 +186,7 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
         for name, error in silent.items()
     )
     try:
-        first = _list_first(order, copies)
+        first = _list_first(order, copies, context)
     except StorageError as error:
         if not fallbacks:
             raise
@@ -301,24 +303,29 @@ def _describe_success(done: Copied) -> str:
     return "; ".join(parts)
 
 
-def _list_first(order: CopyOrder, copies: Sequence[StoredBackup]) -> Source:
+def _list_first(order: CopyOrder, copies: Sequence[StoredBackup], context: RunContext) -> Source:
     """The first target's backups. Raises StorageError, also if only the second target has any."""
     selected = order.selected
-    backups = selected.backups()
+    backups = selected.backups(context.reporter)
     if is_same_place(selected.store, order.second.store, backups, copies):
         raise _same_place(order.second)
     if not backups and _only_follows(order) and (newest := newest_good(copies)):
-        raise missing(selected.store, selected.prefix, newest[0].key)
+        error = missing(selected.store, selected.prefix, newest[0].key)
+        hint = f"{error.hint}; {order.second.location} has {newest[0].key}"
+        if order.rules is not None:
+            refill = f"bao-backup copy --target-name {order.rules.name} --into {selected.target_name}"
+            hint += f": if the disk is lost, refill it with the cluster's document: {refill}"
+        raise type(error)(error.doing, error.why, hint=hint)
     return Source(selected, order.role, backups)
 
 
-def _list_fallbacks(order: CopyOrder) -> tuple[list[Source], dict[str, BaoBackupError]]:
+def _list_fallbacks(order: CopyOrder, context: RunContext) -> tuple[list[Source], dict[str, BaoBackupError]]:
     """The fallback targets that answer, and why the others do not."""
     answered, silent = [], dict[str, BaoBackupError]()
     for name, location in order.fallbacks.items():
         try:
             selected = _at(order.selected, open_one_of_several(location, order.environment))
-            answered.append(Source(selected, Role.FALLBACK, selected.backups()))
+            answered.append(Source(selected, Role.FALLBACK, selected.backups(context.reporter)))
         except (StorageError, ConfigurationError) as error:
             silent[name] = error
     return answered, silent

@@ -62,7 +62,7 @@ def plan(order: PruneOrder, context: RunContext) -> JustifiedPlan:
     selected, policy = order.selected, order.policy
     return justified_plan(
         selected.store,
-        selected.backups(),
+        selected.backups(context.reporter),
         policy,
         context.clock.now(),
         cluster_id=order.cluster_id,

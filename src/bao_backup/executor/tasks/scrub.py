@@ -30,7 +30,7 @@ class ScrubOrder:
 def plan(order: ScrubOrder, context: RunContext) -> ScrubPlan:
     """Choose the backups that were unread for the longest time."""
     selected, now = order.selected, context.clock.now()
-    backups = selected.backups()
+    backups = selected.backups(context.reporter)
     known = trusted_readings(selected.store, backups, selected.trusted, now)
     last = last_verification(selected.store, backups, selected.trusted, now)
     goal = selected.settings.reading_goal if selected.settings else None

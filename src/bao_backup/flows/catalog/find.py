@@ -67,11 +67,19 @@ def find_backup(
     if not found:
         among = f"among {count_in_words(len(backups), 'backup')}"
         why = f"no proven backup {among}" if by_word else f"no backup has this name {among}"
-        raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the keys")
+        raise ObjectNotFoundError(doing, why, hint=_advise_on_unknown(backups, key))
     backup = only_match(found, doing)
     if backup.damaged:
         reporter.report(f"warning: {backup.key} is recorded as damaged")
     return backup
+
+
+def _advise_on_unknown(backups: Sequence[StoredBackup], key: str) -> str:
+    """A key from a log or a notification has the prefix of the folder that the backup was made in."""
+    folder, _, name = key.rpartition("/")
+    if folder and (namesakes := find_backups(backups, name)):
+        return f"if it was moved here, give its key in this folder: {namesakes[0].key}"
+    return "bao-backup list shows the keys"
 
 
 def only_match(found: Sequence[StoredBackup], doing: str) -> StoredBackup:

@@ -348,7 +348,7 @@ class Lookup:
 
     def _raise_unless_primary_answers(self, key: str, before: datetime | None) -> None:
         targets = self.targets
-        holders = self._holders(targets.wait_for(targets.others), key, before) if key == LATEST else []
+        holders = self._holders_of_latest(before) if key == LATEST else []
         hint = self._describe_holders(holders)
         silent: BaoBackupError | None = targets.silent.get(targets.names[0])
         if silent is not None and not hint:
@@ -359,6 +359,14 @@ class Lookup:
             where = " or ".join(name for name in targets.deciding if name not in targets.silent)
             why = f"there is none in the target {where}, and no other target decides what is latest"
             raise ObjectNotFoundError(f"find the newest good backup below {targets.prefix}/", why, hint=hint)
+
+    def _holders_of_latest(self, before: datetime | None) -> list[Found]:
+        """The newest backups of the targets that do not decide. Once one has any, no slow one is awaited."""
+        targets = self.targets
+        for target in targets.as_they_answer(targets.others):
+            if self._holders([target], LATEST, before):
+                return self._holders(targets.within_grace(targets.others), LATEST, before)
+        return []
 
     def _holders(self, targets: Iterable[ListedTarget], key: str, before: datetime | None) -> list[Found]:
         """What `key` means in each of these targets, as far as its listing tells. The newest is first."""

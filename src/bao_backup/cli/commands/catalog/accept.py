@@ -20,6 +20,7 @@ from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 from bao_backup.flows.catalog.holds.accept import accept_everywhere, names_of
 from bao_backup.ports import Store
 from bao_backup.terminal.output import output_option, print_message, print_result
+from bao_backup.terminal.progress import LogReporter
 
 EPILOG = """\b
 Examples:
@@ -71,6 +72,6 @@ def _every_target(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[S
     first = select_backups(source)
     lookup = lookup_of(source, first)
     if lookup is None:
-        return {source.target_name or PRIMARY: (first.store, first.backups())}
+        return {source.target_name or PRIMARY: (first.store, first.backups(LogReporter()))}
     answered = lookup.targets.wait_for(lookup.targets.names)
     return {target.name: (target.store, target.backups) for target in answered}

@@ -71,6 +71,8 @@ def discard_command(  # noqa: PLR0913 - one for each option
 
         def confirm(found: str, fault: BaoBackupError) -> None:
             doing = f"discard {found}"
+            if repair := selected.describe_repair(found):
+                reporter.report(f"warning: {found} need not be discarded: {repair}")
             if yes:
                 return
             if not is_terminal():

@@ -14,7 +14,7 @@ from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.holds import Pin
-from bao_backup.core.catalog.selection import parse_future
+from bao_backup.core.catalog.selection import describe_fault, parse_future
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.text import time_in_words
@@ -55,6 +55,9 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     end = FOREVER if until is None else parse_future(until, now)
     selected = select_backups(source, key="" if source.target else key, stand_in=False)
     backup = selected.find(key)
+    if backup.lost:
+        hint = selected.describe_repair(backup.key) or "bao-backup list shows the other backups"
+        raise ConfigurationError(f"pin {backup.key}", describe_fault(backup), hint=hint)
     pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
     pin_backup(selected.store, backup, end, msgspec.json.encode(pin) + b"\n")
     if warning := exempt_pinned(selected.store, selected.target.target, backup, end):

@@ -34,6 +34,7 @@ from bao_backup.terminal.output import (
     print_table,
     write_out,
 )
+from bao_backup.terminal.progress import LogReporter
 
 EPILOG = """\b
 Examples:
@@ -76,7 +77,7 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     def report_of(there: ClusterSelection) -> Report:
         selected = select_backups(there, tiers=True)
         return ReportFlow(selected.store, selected.trusted, begin, now).make(
-            selected.prefix, selected.backups()
+            selected.prefix, selected.backups(LogReporter())
         )
 
     if output == "html":

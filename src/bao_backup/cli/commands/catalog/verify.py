@@ -84,7 +84,7 @@ def verify_command(
 
     def load() -> VerifyRequest:
         selected = select_backups(source, key=key or "", stand_in=False)
-        stored = selected.backups()
+        stored = selected.backups(reporter)
         if key is not None:
             backups = [replace(selected, listed=stored).find_readable(key)]
         else:
@@ -92,6 +92,8 @@ def verify_command(
             if everything and not stored:
                 doing = f"verify {selected.store.location}/{selected.prefix}"
                 hint = "correct the target or the cluster; a cluster without backups needs one"
+                if holder := selected.describe_holder(LATEST):
+                    raise ObjectNotFoundError(doing, "there is no backup in this target", hint=holder)
                 raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
             if everything and not backups and not quiet:
                 print_message(f"no backup matches the selection; the cluster has {len(stored)}")
