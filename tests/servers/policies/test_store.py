@@ -346,6 +346,22 @@ def proven(least: Least) -> set[str]:
     return {key for key in visible if key.startswith(PREFIX) and f"{key}.json" in visible}
 
 
+def test_accept_and_unpin_delete_with_the_secret_of_prune(least):
+    """The runs' own keys may not delete. They write the record, which those of `prune` may not."""
+    site, minio = least.site, least.place.minio
+    target = least.place.target(site, keys=least.user.keys, pathPrefix="backups")
+    prune = {"schedule": "@daily", "credentialsSecretRef": {"name": "pruner"}}
+    site.describe(CLUSTER, least.openbao, target, retention={"maxCount": 1}, prune=prune)
+    key = least.as_owner(least.printed()).result["key"]
+    minio.root.put(least.place.bucket, f"{key}.forked-2026-01-01T00-00-00Z.json", b"{}")
+    assert site.run("pin", CLUSTER, key).code == 0
+    assert site.run("accept", CLUSTER, key).code == 5
+    site.secret("pruner", accessKeyId=minio.root.keys.access_key, secretAccessKey=minio.root.keys.secret_key)
+    assert [site.run(command, CLUSTER, key).code for command in ("accept", "unpin")] == [0, 0]
+    kinds = {name.removeprefix(f"{key}.").partition("-")[0] for name in least.place.visible()}
+    assert kinds & {"forked", "pinned", "accepted", "unpinned"} == {"accepted", "unpinned"}
+
+
 def test_the_policy_of_who_prunes_is_enough(least: Least) -> None:
     """It sees the store's clock, and writes back the receipt of a backup that stays, but writes no backup."""
     old, new = old_and_new(least)

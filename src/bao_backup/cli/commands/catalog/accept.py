@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import partial
 
 import click
 
@@ -12,6 +13,7 @@ from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.commands.catalog.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.pruner import pruner_of
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary import PRIMARY
@@ -50,6 +52,7 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
         reason=one_line(reason),
         now=datetime.now(UTC),
         signing_key=selected.signing_key,
+        pruner_of=partial(pruner_of, source),
     )
     for warning in done.warnings:
         print_message(f"warning: {warning}")

@@ -10,15 +10,15 @@ import msgspec
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.catalogue import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.pruner import pruner_of
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.backups import FOREVER, StoredBackup
+from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.holds import Pin
 from bao_backup.core.catalog.selection import describe_fault, parse_future
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.text import time_in_words
-from bao_backup.executor.selected import SelectedBackups
 from bao_backup.flows.catalog.holds.exemption import end_exemption, exempt_pinned
 from bao_backup.flows.catalog.holds.pins import pin_backup
 from bao_backup.flows.catalog.holds.release import release
@@ -78,17 +78,18 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
         raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned")
     if warning := end_exemption(selected.store, selected.target.target, backup):
         print_message(f"warning: {warning}")
-    end_hold(selected, backup, AttestationKind.UNPINNED, reason)
-    print_result(output, f"{backup.key}\nnot pinned any more", {"key": backup.key, "pinnedUntil": None})
-
-
-def end_hold(selected: SelectedBackups, backup: StoredBackup, kind: AttestationKind, reason: str) -> None:
-    """Accept or unpin the backup in the name of this user."""
-    now, key = datetime.now(UTC), selected.signing_key
     if warning := release(
-        selected.store, backup, kind, by=current_user(), reason=one_line(reason), now=now, signing_key=key
+        selected.store,
+        backup,
+        AttestationKind.UNPINNED,
+        by=current_user(),
+        reason=one_line(reason),
+        now=datetime.now(UTC),
+        signing_key=selected.signing_key,
+        pruner=pruner_of(source, selected.target_name),
     ):
         print_message(f"warning: {warning}")
+    print_result(output, f"{backup.key}\nnot pinned any more", {"key": backup.key, "pinnedUntil": None})
 
 
 def _until(end: datetime) -> str:

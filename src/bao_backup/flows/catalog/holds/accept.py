@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
@@ -47,12 +47,14 @@ def accept_everywhere(
     by: str,
     reason: str,
     now: datetime,
-    signing_key: SigningKey | None = None,
+    signing_key: SigningKey | None,
+    pruner_of: Callable[[str], Callable[[], Store] | None],
 ) -> Accepted:
     """End the marks on the backup `key`, and those that the same event left on other backups.
 
-    `targets` has the store and the backups of each target, the primary one first. Raises ConfigurationError
-    if no target has marked that backup, and StorageError if the first one that has refuses.
+    `targets` has the store and the backups of each target, the primary one first. `pruner_of` gives the
+    `pruner` of `release` for a target. Raises ConfigurationError if no target has marked that backup, and
+    StorageError if the first one that has refuses.
     """
     marked = [
         MarkedBackup(target, store, backup)
@@ -77,7 +79,14 @@ def accept_everywhere(
                 continue
             kind = AttestationKind.ACCEPTED
             warning = release(
-                entry.store, entry.backup, kind, by=by, reason=reason, now=now, signing_key=signing_key
+                entry.store,
+                entry.backup,
+                kind,
+                by=by,
+                reason=reason,
+                now=now,
+                signing_key=signing_key,
+                pruner=pruner_of(entry.target),
             )
         except StorageError as error:
             if not done.ended:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 
@@ -54,11 +54,13 @@ def release(
     reason: str,
     now: datetime,
     signing_key: SigningKey | None = None,
+    pruner: Callable[[], Store] | None = None,
 ) -> str:
     """Record who ends the backup's marks of this kind and why, and delete them.
 
     Returns a warning if the store refuses the record: who may only delete can still end a hold, and a hold
-    must not keep a full disk full. Raises StorageError.
+    must not keep a full disk full. `pruner` opens the store with the credentials that may delete, in case
+    those of `store` may not. Raises StorageError.
     """
     marks = []
     for name in named_statements(backup.attestations, RELEASES[kind]):
@@ -79,11 +81,20 @@ def release(
     except (StorageDeniedError, StorageFullError) as error:
         warning = f"no report will show this, and no copy will repeat it: it was not recorded: {error.why}"
     for mark in marks:
-        if kind is AttestationKind.ACCEPTED:
-            delete_mark(store, mark.key)
-        else:
-            store.delete(mark.key)  # a pin stays as long as its holds do
+        try:
+            _delete(store, kind, mark.key)
+        except StorageDeniedError:
+            if pruner is None:
+                raise
+            _delete(pruner(), kind, mark.key)
     return warning
+
+
+def _delete(store: Store, kind: AttestationKind, key: str) -> None:
+    if kind is AttestationKind.ACCEPTED:
+        delete_mark(store, key)
+    else:
+        store.delete(key)  # a pin stays as long as its holds do
 
 
 def _record(

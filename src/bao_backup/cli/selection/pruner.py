@@ -1,0 +1,22 @@
+"""Finds the credentials that may delete in a target whose runs may not."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from bao_backup.cli.selection.cluster import ClusterSelection, load_document
+from bao_backup.core.catalog.names import Task
+from bao_backup.ports import Store
+from bao_backup.wiring import store_of
+
+
+def pruner_of(source: ClusterSelection, target: str) -> Callable[[], Store] | None:
+    """Opens the document's target with the Secret of its `prune`. None unless that Secret is here."""
+    if source.config is None or source.target is not None:
+        return None
+    settings, spec = load_document(source.config, source.cluster, source.secrets, Task.PRUNE, target)
+    if spec is None or spec.prune is None or not Path(settings.credentials.folder).is_dir():
+        return None
+    return partial(store_of, settings)
