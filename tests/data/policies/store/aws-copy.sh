@@ -27,7 +27,8 @@ cat > store-policy.json <<'END'
       ],
       "Resource": [
         "arn:aws:s3:::elsewhere/raft/openbao/prod/*.pinned-*.json",
-        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.shrunk-*.json"
+        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.shrunk-*.json",
+        "arn:aws:s3:::elsewhere/raft/openbao/prod/*.forked-*.json"
       ]
     },
     {
