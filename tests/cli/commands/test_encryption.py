@@ -484,6 +484,21 @@ def test_a_restore_by_url_guesses_no_recipients(command, world, server, anna, be
     assert {each.partition(".")[2] for each in world.files() - before} == {"snap.age", "snap.age.json"}
 
 
+@pytest.mark.parametrize("name", ["vault.snap.age", "vault.snap"])
+def test_the_restore_of_an_encrypted_file_leaves_no_plain_safety_backup(command, world, server, anna, name):
+    """The target is new, as after a disaster, so it does not show that the user encrypts."""
+    encrypt_to(world, anna)
+    (world.folder / name).write_bytes((world.target / take(command)).read_bytes())
+    place(world, "new")
+    new, login = world.folder / "new", ("--token-file", str(world.folder / "secrets/token/token"))
+    restore = ("restore", "--from", name, "--target", new.as_uri(), "--cluster", "default/prod", "--yes")
+    restore += ("--to", server.address, *login, *anna.option)
+    refused = command(*restore, config=None)
+    assert (refused.code, "--encrypt-to" in refused.complaint, list(new.rglob("*.snap*"))) == (4, True, [])
+    assert command(*restore, "--encrypt-to", anna.recipient, config=None).code == 0
+    assert {file.name.partition(".")[2] for file in new.rglob("*.snap*")} == {"snap.age", "snap.age.json"}
+
+
 def test_history_and_reseal(command, world, anna):
     """A break-glass copy of an encrypted backup is encrypted, too."""
     world.add(0, body=GENUINE.read_bytes())

@@ -27,6 +27,8 @@ class Proposal(Value, frozen=True, kw_only=True):
     location: str
     contents: Contents
     receipt: Receipt | None = None
+    #: Whether the backup is an age file.
+    encrypted: bool = False
     force: bool = False
     #: The addresses of all Raft members of the server. None if the login may not ask for them.
     members: tuple[str, ...] | None = None

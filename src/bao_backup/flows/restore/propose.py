@@ -96,6 +96,7 @@ def propose(
         location=backup.location,
         contents=backup.contents,
         receipt=backup.receipt,
+        encrypted=backup.encrypted,
         force=force,
         members=bao.members(leader),
         server_keys=keys.generation,

@@ -125,8 +125,9 @@ class SafetyBackup:
     def _recipients_there(self, store: Store, proposal: Proposal, place: BackupLocation) -> tuple[str, ...]:
         """Those of the restored backup: a URL does not say that its target encrypts.
 
-        Raises SafetyBackupError if it seems to, and no given identity could open the safety backup.
+        Raises SafetyBackupError if the backup or the target is encrypted, and no recipients are proven.
         """
+        why = "backups there are encrypted, and no recipients are known for this one"
         if place == self._settings.source and is_encrypted(proposal.stored.key):
             if recipients := proven_recipients(proposal.receipt, self._context.identities):
                 return recipients
@@ -134,9 +135,10 @@ class SafetyBackup:
             with suppress(StorageError):  # the listing serves only a warning
                 self.warnings += (_IN_PLAINTEXT,) if seems_encrypted(store, place.prefix) else ()
             return ()
+        elif proposal.encrypted:
+            why = "the backup to restore is encrypted, and no receipt names the recipients for this one"
         elif not seems_encrypted(store, place.prefix):
             return ()
-        why = "backups there are encrypted, and no recipients are known for this one"
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"
         raise SafetyBackupError(f"back up the old data to {self.place}", why, hint=hint)
 

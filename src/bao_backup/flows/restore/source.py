@@ -45,7 +45,7 @@ from bao_backup.flows.catalog.find import checked_receipt, complete_key, native_
 from bao_backup.flows.catalog.fork_sides import Fork, find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
-from bao_backup.flows.catalog.read import Readable, read_receipt, snapshot_chunks
+from bao_backup.flows.catalog.read import Readable, needs_identity, read_receipt, snapshot_chunks
 from bao_backup.flows.catalog.reading import read_chunks, read_contents
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
@@ -67,6 +67,8 @@ class ProvenBackup(Value, frozen=True, kw_only=True):
     receipt: Receipt | None
     #: Whether it is in the folder of the cluster that is overwritten.
     own: bool
+    #: Whether it is an age file, whatever its name.
+    encrypted: bool = False
     #: Warnings about unreadable receipts.
     warnings: tuple[str, ...] = ()
 
@@ -136,6 +138,7 @@ class BackupSource:
             contents=contents,
             receipt=receipt,
             own=own,
+            encrypted=needs_identity(source.store, key, self._context.identities),
             warnings=tuple(self._warnings),
         )
 
