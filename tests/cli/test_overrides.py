@@ -220,3 +220,16 @@ def test_a_backup_obeys_a_trusted_key(command, world, server):
     assert old in world.files()
     assert command("backup").code == 0
     assert old not in world.files()
+
+
+@pytest.mark.parametrize("name", ["backup", "check"])
+def test_a_run_by_url_obeys_a_trusted_key(command, world, server, name):
+    """It warns of the backups that the key did not sign, and a missing file is an error."""
+    assert command("key", "generate", "signing", config=None).code == 0
+    login = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
+    place = ("--target", world.target.as_uri(), *login)
+    assert command("backup", *place, config=None).code == 0
+    answer = command(name, *place, "--trusted-key", "signing.pub", config=None)
+    assert (answer.code, "no key in trustedKeys signed" in answer.err) == (0, True), answer.err
+    missing = command(name, *place, "--trusted-key", "missing.pub", config=None)
+    assert (missing.code, "missing.pub: no such file" in missing.complaint) == (1, True)

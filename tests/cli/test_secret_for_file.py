@@ -104,8 +104,6 @@ UNREAD = {
     ("policy", "--secrets"),
     ("root-token", "--ca-file"),
     ("discard", "--unseal-keys"),
-    ("backup", "--trusted-key"),
-    ("check", "--trusted-key"),
 }
 #: What a command needs to come to its files.
 ARGUMENTS = {

@@ -241,8 +241,9 @@ class Catalogue:
         """
         bao = None if server is None else access_of(server)
         prepared = prepare_check(self._namespace, self._name, self._location, bao)
+        prepared = prepared._replace(identities=self._identities, trusted=self._trusted)
         with operation(progress) as context:
-            return prepared._replace(identities=self._identities).flow(context, self._environment).run()
+            return prepared.flow(context, self._environment).run()
 
     def restore(
         self,

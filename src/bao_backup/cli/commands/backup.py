@@ -113,7 +113,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
         if source.target is not None:
             from bao_backup.cli.selection.without_document import settings_of_target
 
-            return _of_class(settings_of_target(with_variable(source), server), trigger)
+            return adjusted(settings_of_target(with_variable(source), server))
         refuse_server_options(server)
         refuse_recipients(source)
         if source.config is None:  # a manager's run: the manager checks for restores

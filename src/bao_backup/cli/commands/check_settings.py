@@ -25,6 +25,7 @@ from bao_backup.core.run.tasks import document_at
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.terminal.output import print_message
+from bao_backup.wiring import read_trusted_keys, trusted_keys_of
 
 
 def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: float) -> PreparedCheck:
@@ -84,7 +85,8 @@ def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: fl
     prefix = cluster_prefix(target.path_prefix, namespace, name)
     location = BackupLocation(target=target.target, credentials=target.credentials, prefix=prefix)
     bao = server.settings if server is not None else None
-    return prepare_check(namespace, name, location, bao, leader_wait=leader_wait)
+    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+    return prepare_check(namespace, name, location, bao, leader_wait=leader_wait)._replace(trusted=trusted)
 
 
 def _configured(source: ClusterSelection) -> tuple[RunSettings, Schedule | None, bool]:
