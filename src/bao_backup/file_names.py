@@ -13,6 +13,10 @@ from pathlib import Path
 
 #: Stands for a name that is withheld.
 NOT_SHOWN = "<not shown: it may be a secret>"
+#: Stands in a printed command for a file that the user must name again.
+PLACEHOLDER = "FILE"
+#: The names that shells give to the pipes of one command.
+_DESCRIPTORS = ("/dev/fd/", "/proc/self/fd/", "/dev/stdin")
 #: A shorter name of a folder may begin a text in base64 by chance.
 _MIN_FOLDER_LENGTH = 3
 _FOLDER = r"[a-z0-9_.-]+/"
@@ -52,6 +56,11 @@ def shown_name(file: Path | str) -> str:
     if len(missing) > 1 and re.fullmatch(_FILE, missing[-1], re.ASCII) and not _GENERATED.search(missing[-1]):
         withheld += f"/{missing[-1]}"
     return str(folder / withheld) if len(folder.name) >= _MIN_FOLDER_LENGTH else withheld
+
+
+def ends_with_command(file: Path | str) -> bool:
+    """Whether the name means nothing in the next command, as that of `<(age --decrypt FILE)`."""
+    return str(file).startswith(_DESCRIPTORS)
 
 
 def absolute_name(file: Path | str) -> str:

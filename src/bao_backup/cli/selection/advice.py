@@ -12,7 +12,7 @@ from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary import PRIMARY
-from bao_backup.file_names import may_be_secret, shown_name
+from bao_backup.file_names import PLACEHOLDER, ends_with_command, may_be_secret, shown_name
 
 #: Parameters that are not repeated: the one that is replaced, and the URLs of receivers, which are secrets.
 _LEFT_OUT = frozenset({"target_name", "notify", "ping"})
@@ -30,19 +30,19 @@ class CommandAdvice:
 
     def read_from(self, target: str) -> str:
         """The same command with --target-name."""
-        return f"to use the target {target}, run: {self._command(self.words, target=target)}"
+        return f"to use the target {target}, {_run(self._command(self.words, target=target))}"
 
     def restore_key(self, key: str) -> str:
         """The same restore with --key."""
         words = [word for word in self.words if word != "--latest"]
         if "--before" in words:
             del words[words.index("--before") : words.index("--before") + 2]
-        return f"run: {self._command(words, '--key', key)}"
+        return _run(self._command(words, "--key", key))
 
     def with_identity(self) -> str:
         """The same command with --identity."""
         command = self._command(self.words, "--identity", "FILE")
-        return f"with the private key of a recipient in FILE, run: {command}"
+        return f"with the private key of a recipient in FILE, {_run(command)}"
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
         """The `copy` of this slot alone: `latest` trusts all that a copy brings into the primary target."""
@@ -56,13 +56,27 @@ class CommandAdvice:
         if decrypts:
             files = [str(file) for file in given.identity_files if not may_be_secret(file)] or ["FILE"]
             words += [word for file in files for word in ("--identity", file)]
-        return f"to repair it, run: {shlex.join(words)}"
+        return f"to repair it, {_run(words)}"
 
-    def _command(self, words: Sequence[str], *more: str, target: str | None = None) -> str:
+    def _command(self, words: Sequence[str], *more: str, target: str | None = None) -> Sequence[str]:
         """The words with further options, and with this target in place of the one that was picked."""
         end = words.index("--") if "--" in words else len(words)
         picked = ("--target-name", name) if (name := target or self.source.target_name) else ()
-        return shlex.join(("bao-backup", *words[:end], *picked, *more, *words[end:]))
+        return ("bao-backup", *words[:end], *picked, *more, *words[end:])
+
+
+def _run(words: Sequence[str]) -> str:
+    """Ask to run a command. The pipes of this one are closed by then, so they get a placeholder."""
+    end = words.index("--") if "--" in words else len(words)
+    named = [*map(_without_pipe, words[:end]), *words[end:]]
+    again = "" if named == list(words) else f"give each pipe again in place of {PLACEHOLDER}, and "
+    return f"{again}run: {shlex.join(named)}"
+
+
+def _without_pipe(word: str) -> str:
+    """The word may be NAMESPACE=FILE."""
+    before, equals, file = word.rpartition("=")
+    return f"{before}{equals}{PLACEHOLDER}" if ends_with_command(file) else word
 
 
 def advice_for(source: ClusterSelection) -> CommandAdvice:

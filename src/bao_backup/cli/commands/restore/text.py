@@ -15,7 +15,7 @@ from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import age_in_words, size_in_words, time_in_words
-from bao_backup.file_names import shown_name
+from bao_backup.file_names import PLACEHOLDER, ends_with_command, shown_name
 
 _WIDTH = 16
 
@@ -23,8 +23,6 @@ _WIDTH = 16
 _OF_FILES = frozenset(
     {"--identity", "--token-file", "--credentials", "--secrets", "--ca-file", "--trusted-key"}
 )
-_DESCRIPTORS = ("/dev/fd/", "/proc/self/fd/")
-_FILE = "FILE"
 
 
 def proposal_in_words(proposal: Proposal, now: datetime) -> list[str]:
@@ -133,9 +131,9 @@ def way_back(
         needs.append(f"the way back needs a token that the restored data knows: put it into {place_of_token}")
     elif choice.token_helper:
         needs.append("the way back needs a token that the restored data knows: give it to bao login")
-    if any(word.startswith(_DESCRIPTORS) for word in words):
+    if any(map(ends_with_command, words)):
         needs.append(
-            f"the way back needs each secret that came from a pipe again: give it in place of {_FILE}"
+            f"the way back needs each secret that came from a pipe again: give it in place of {PLACEHOLDER}"
         )
     return [*needs, f"the way back: {_command(words)}"]
 
@@ -170,7 +168,7 @@ def _command(words: Sequence[str]) -> str:
 
 def _file(name: object) -> str:
     """A file's name for a printed command. The pipe of a process substitution ends with this command."""
-    return _FILE if str(name).startswith(_DESCRIPTORS) else shown_name(str(name))
+    return PLACEHOLDER if ends_with_command(str(name)) else shown_name(str(name))
 
 
 def _server(choice: RestoreChoice, settings: RestoreSettings) -> list[str]:

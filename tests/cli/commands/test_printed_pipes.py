@@ -1,0 +1,31 @@
+"""A printed command does not name a pipe of the command that printed it: that pipe is closed."""
+
+import shutil
+
+import pytest
+from tests.cli.commands.test_encryption import place
+from tests.cli.commands.test_lookup import BODY, add_target, printed
+from tests.harness.age import person
+
+from bao_backup.pipes import as_pipe
+
+
+@pytest.mark.parametrize("lost", ["backup", "target"])
+def test_a_pipe_gets_a_placeholder(command, world, lost):
+    """In the repair of a backup, and in the command for another target. Both work with a new pipe."""
+    anna = person(world.folder / "anna")
+    add_target(world, place(world, "far", anna))
+    _, key = world.add(0), world.add(1, body=BODY)
+    assert command("copy").code == 0
+    if lost == "backup":
+        (world.target / key).unlink()
+    else:
+        shutil.rmtree(world.target / "default")
+    with as_pipe(anna.identity.read_bytes()) as pipe:
+        said = command("download", "latest", "got.snap", "--identity", pipe).err
+    assert (pipe in said, "give each pipe again in place of FILE" in said) == (False, True), said
+    with as_pipe(anna.identity.read_bytes()) as pipe:
+        pasted = [pipe if word == "FILE" else word for word in printed(said)]
+        assert command(*pasted, config=None).code == 0
+    result = world.target / key if lost == "backup" else world.folder / "got.snap"
+    assert result.read_bytes() == BODY
