@@ -38,7 +38,7 @@ _MAX_NAME_LENGTH = 255
 def may_be_secret(file: Path | str) -> bool:
     """Whether a message must not repeat this name. It never is so for a file that exists."""
     folder, missing = _split(file)
-    if not missing:
+    if not missing or str(file) == "-":
         return False
     if any(map(_GENERATED.search, missing)):
         return True

@@ -98,6 +98,8 @@ def unreadable(
         if named:
             doing = doing[: named[-1].start()] + shown + doing[named[-1].end() :]
         hint = f"{_GIVE_A_NAME}; {hint}" if hint else _GIVE_A_NAME
+    elif str(file) == "-":  # as age and many other programs name it
+        hint = "for the standard input, name /dev/stdin"
     return kind(doing, (error.strerror or "unreadable").lower(), hint=hint)
 
 

@@ -17,7 +17,7 @@ from bao_backup.cli.audit import add_audit
 from bao_backup.cli.help import group_options
 from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
-from bao_backup.cli.unquoted import refuse_split_secret
+from bao_backup.cli.unquoted import refuse_split_secret, usage_message
 from bao_backup.cli.variables import warn_of_ignored_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -265,7 +265,7 @@ def _wrong_usage(error: click.ClickException) -> ConfigurationError:
     """Turn click's usage error into our one line."""
     context = error.ctx if isinstance(error, click.UsageError) else None
     command = context.command_path if context else NAME
-    why = error.format_message().rstrip(".")
+    why = usage_message(error).rstrip(".")
     return ConfigurationError(
         f"use {command}", why[:1].lower() + why[1:], hint=f"{command} --help shows how it is used"
     )

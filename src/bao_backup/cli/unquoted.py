@@ -2,10 +2,12 @@
 
 `--identity $KEY` leaves all words of the key but the first as arguments. click would repeat them as
 unexpected, and a command would take one for the key of a backup, and write it into the audit trail.
+`--identity FILE "$KEY"` leaves a whole key, which usage errors withhold.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from functools import partial
 
@@ -13,13 +15,15 @@ import click
 
 from bao_backup.blocking import within
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import may_be_secret
+from bao_backup.file_names import NOT_SHOWN, may_be_secret
 
 #: Arguments that are neither files nor parts of a secret.
 _OWN_WORDS = frozenset({"-", "--", "-h", "--help", "latest", "oldest", "random"})
 #: Options for what a command creates, so that it does not exist yet.
 OUTPUTS = frozenset({"--file", "--output-folder", "--result", "--state"})
 _LOOK_SECONDS = 2.0
+#: Surplus words that a usage error repeats: those that are too short for a key or a token, and options.
+_HARMLESS = re.compile(r"\S{,15}|--[a-z][a-z0-9-]*")
 
 
 def names_file(option: click.Parameter) -> bool:
@@ -47,6 +51,21 @@ def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
             why = "there is no such file, and more words follow; none is shown, as they may be a secret"
             hint = "give the name of a file and not its content; quote a name with spaces"
             raise ConfigurationError(f"read the file of {name}", why, hint=hint)
+
+
+def usage_message(error: click.ClickException) -> str:
+    """The message of click, without surplus words that may be secrets."""
+    message = error.format_message()
+    if isinstance(error, click.NoSuchOption):  # a key in PEM begins with dashes
+        return f"No such option {NOT_SHOWN}" if _is_withheld(error.option_name) else message
+    surplus = re.fullmatch(r"(Got unexpected extra arguments?) \((.*)\)", message, re.DOTALL)
+    if surplus and any(map(_is_withheld, surplus[2].split())):
+        return f"{surplus[1]} {NOT_SHOWN}"
+    return message
+
+
+def _is_withheld(word: str) -> bool:
+    return not _HARMLESS.fullmatch(word) and _is_unknown(word)
 
 
 def _options_of(command: click.Command) -> Iterator[click.Option]:
