@@ -130,6 +130,14 @@ def test_no_recipient_is_no_plain_backup(target, encrypt_to):
         open_catalogue(target, "vault", encrypt_to=encrypt_to)
 
 
+@pytest.mark.parametrize("form", [str, Path, lambda file: file.parent.glob(file.name)])
+def test_identities_need_not_be_a_list(target, server, owner, tmp_path, form):
+    """One path is not split into characters, and an iterator is not used up."""
+    catalogue = open_catalogue(target, "vault", encrypt_to=owner.recipient, identities=form(owner.identity))
+    made = catalogue.back_up(server)
+    assert catalogue.download("latest", tmp_path / "vault.snap").sha256 == made.sha256
+
+
 def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, server, owner, tmp_path):
     """Also without a callback, and once."""
     first, new = open_catalogue(target, "vault", encrypt_to=[owner.recipient]), person(tmp_path / "new")

@@ -15,6 +15,7 @@ from bao_backup.adapters.local.restore_lock import RestoreTarget
 from bao_backup.adapters.new_file import check_new_file
 from bao_backup.api import tasks
 from bao_backup.api.drills import Keys, drill
+from bao_backup.api.files import paths_of
 from bao_backup.api.history import find_changes
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.api.restores import restore_cluster
@@ -380,8 +381,8 @@ def open_catalogue(
         name,
         location,
         environment,
-        read_trusted_keys(trusted_keys),
-        identities,
+        read_trusted_keys(paths_of(trusted_keys)),
+        paths_of(identities),
         secondary_targets,
         fallbacks,
     )

@@ -13,6 +13,7 @@ import msgspec
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.api.drills import Keys, source_of
+from bao_backup.api.files import paths_of
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.api.server import Server, access_of
 from bao_backup.core.barrier.gaps import Gaps
@@ -259,7 +260,7 @@ def open_snapshot(
 
     `identities` are files with the private keys that decrypt an encrypted backup.
     """
-    snapshot, loaded = SnapshotFile(file), identities_in(identities)
+    snapshot, loaded = SnapshotFile(file), identities_in(paths_of(identities))
 
     def find(context: RunContext, _warn: Callable[[str], None]) -> SnapshotSource:
         return open_source(snapshot, snapshot.head(str(file)), context._replace(identities=loaded))
