@@ -160,6 +160,13 @@ def test_verify_never_substitutes_and_prints_the_repair(command, world, key, fau
     assert {name for name in world.files() if name.endswith(".snap")} == {*before, key}
 
 
+def test_a_check_that_passes_over_a_lost_backup_prints_the_repair(command, world, key):
+    """After the repair, that backup is the latest again."""
+    (world.target / key).unlink()
+    assert command(*printed(command("verify", "latest").err), config=None).code == 0
+    assert command("verify", "latest", "-o", "json").json[0]["key"] == key
+
+
 def test_a_lost_backup_is_pinned_after_the_printed_repair(command, world, key):
     """Its receipt is still there."""
     (world.target / key).unlink()
@@ -278,31 +285,35 @@ def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, 
     assert (answer.code, printed(answer.err)[-1], "did not answer" in answer.err) == (5, "far", False)
 
 
-@pytest.mark.parametrize("task", ["scrub", "prune", "copy"])
-def test_a_task_says_which_store_it_waits_for(world, task):
-    """The store refuses the request, but only after the first message."""
+@pytest.mark.parametrize("task", ["scrub", "prune", "copy", "backup"])
+def test_a_task_says_which_store_it_waits_for(world, server, task):
+    """The store refuses the request, but only after the first message, at which the caller cancels."""
     messages = []
     with closing(socket.create_server(("127.0.0.1", 0))) as listener:
         url = f"s3://slow?endpoint=http://127.0.0.1:{listener.getsockname()[1]}&pathStyle=true"
         keys = {"AWS_ACCESS_KEY_ID": "nobody", "AWS_SECRET_ACCESS_KEY": "nobody"}
         slow = api.open_catalogue(url, "default/prod", credentials=keys)
         near = api.open_catalogue(world.target.as_uri(), "default/prod")
+        cluster = api.Server(addresses=(server.address,), token_file=world.folder / "nobody")
+        (world.folder / "nobody").write_text("nobody")
 
         def refuse(progress):
             messages.append(progress.message)
             with listener.accept()[0] as connection:
                 connection.recv(65536)
                 connection.sendall(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n")
+            raise KeyError(progress.message)
 
         listener.settimeout(10)
         tasks = {
             "scrub": lambda: slow.scrub(progress=refuse),
             "prune": lambda: slow.prune(api.RetentionPolicy(keep_daily=1), progress=refuse),
             "copy": lambda: near.copy(slow, progress=refuse),
+            "backup": lambda: slow.back_up(cluster, progress=refuse),
         }
         with pytest.raises(api.BaoBackupError):
             tasks[task]()
-    assert messages == ["waiting for s3://slow to list the backups"]
+    assert messages == [f"waiting for s3://slow to {'answer' if task == 'backup' else 'list the backups'}"]
 
 
 def test_a_wait_for_a_fallback_is_announced(world, hung):

@@ -86,11 +86,12 @@ def test_a_moved_backup_is_restored_with_a_warning(command, world, server):
     assert (answer.code, site.data["x"], "moved here from default/prod" in answer.out) == (0, OLD, True)
 
 
-def test_the_key_from_before_the_move_leads_to_the_new_one(command, world):
+@pytest.mark.parametrize("words", ["download KEY got.snap", "restore --key KEY --yes"])
+def test_the_key_from_before_the_move_leads_to_the_new_one(command, world, words):
     """Logs and notifications have the old one."""
     configure(world, "team")
     old = take(command)
     new = move(world, old)
     configure(world)
-    answer = command("download", old, "got.snap")
+    answer = command(*words.replace("KEY", old).split())
     assert (answer.code, answer.complaint.split()[-1]) == (5, new)

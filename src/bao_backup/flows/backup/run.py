@@ -36,6 +36,7 @@ from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Value
 from bao_backup.flows.backup.stored_backup import BackupObject, confirm_listed
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
+from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.early_end import explain_early_end
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.run_context import RunContext
@@ -112,11 +113,13 @@ class BackupFlow:
 
     def take(self) -> CompletedBackup:
         """Take the backup. Transient failures are retried, within the retry policy."""
-        receipt = self._own.find()
+        with announcing_wait(self._context.reporter, lambda: f"{self._store.location} to answer"):
+            receipt = self._own.find()
+            if receipt is None:
+                self._sweep()
+                self._own.try_receipt()
         found = receipt is not None
         if receipt is None:
-            self._sweep()
-            self._own.try_receipt()
             receipt, found = self._take()
         if found:
             self._context.reporter.report(f"{receipt.key} exists already, with its receipt")

@@ -35,6 +35,7 @@ from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.ports import Reporter
 
 LATEST, OLDEST, RANDOM = "latest", "oldest", "random"
+_IF_MOVED = "if it was moved here, give its key in this folder: {}"
 
 
 def find_backup(
@@ -78,7 +79,7 @@ def _advise_on_unknown(backups: Sequence[StoredBackup], key: str) -> str:
     """A key from a log or a notification has the prefix of the folder that the backup was made in."""
     folder, _, name = key.rpartition("/")
     if folder and (namesakes := find_backups(backups, name)):
-        return f"if it was moved here, give its key in this folder: {namesakes[0].key}"
+        return _IF_MOVED.format(namesakes[0].key)
     return "bao-backup list shows the keys"
 
 
@@ -138,6 +139,8 @@ def complete_key(
     """
     folder, _, name = key.rpartition("/")
     if is_backup_key(key):
+        if folder != prefix:
+            _raise_if_moved(store, prefix, key)
         return key
     text = name if folder == prefix else key
     if folder == prefix and not name.endswith(BACKUP_SUFFIXES):
@@ -146,6 +149,23 @@ def complete_key(
         ).key
     other = find_other(store, prefix, text)
     return other.key if other else key
+
+
+def _raise_if_moved(store: Readable, prefix: str, key: str) -> None:
+    """Raise ObjectNotFoundError if `key` is missing, and the folder `prefix` has its namesake."""
+    moved = f"{prefix}/{key.rpartition('/')[2]}"
+    if _is_found(store, moved) and not _is_found(store, key):
+        doing = f"find the backup {key} in {store.location}"
+        raise ObjectNotFoundError(doing, "no backup has this key", hint=_IF_MOVED.format(moved))
+
+
+def _is_found(store: Readable, key: str) -> bool:
+    # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
+    try:
+        store.head(key)
+    except (ObjectNotFoundError, StorageDeniedError):
+        return False
+    return True
 
 
 def find_readable(

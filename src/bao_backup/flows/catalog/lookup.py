@@ -231,6 +231,11 @@ class Lookup:
         if not newer:
             return ""
         name, key = newer[0].target.name, newer[0].backup.key
+        # A check takes no stand-in, so it passes over a broken backup whose copy is good.
+        for original in _copies_of(key, self.targets.wait_for(self.targets.deciding)):
+            broken = original.backup.damaged or original.backup.lost
+            if broken and (repair := self.describe_repair(original.backup.key, original.target.name)):
+                return f"{original.backup.key} is damaged or lost, and {repair}"
         return (
             f"the target {name} has a newer backup, {key}, but only the primary and the fallback targets "
             f"decide what is latest; {self._advice.read_from(name)}"
