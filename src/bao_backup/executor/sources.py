@@ -66,9 +66,9 @@ def locate(
     if first is None or not settings.other_sources:
         return LocatedRestore(settings)
     unmounted = _unmounted(settings)
-    others = {each.name: each.location for each in settings.other_sources if each.name not in unmounted}
+    others = {other.name: other.location for other in settings.other_sources if other.name not in unmounted}
     places = {PRIMARY: first} | others
-    deciding = {PRIMARY, *(each.name for each in settings.other_sources if each.fallback)}
+    deciding = {PRIMARY, *(other.name for other in settings.other_sources if other.fallback)}
     named = [
         NamedTarget(
             name,

@@ -89,7 +89,7 @@ def advice_for(source: ClusterSelection) -> CommandAdvice:
 
 
 def _repeatable(arguments: Sequence[str], command: click.Command) -> Iterator[str]:
-    options = (each for each in command.params if isinstance(each, click.Option) and not each.is_flag)
+    options = (param for param in command.params if isinstance(param, click.Option) and not param.is_flag)
     takes_value = {name: option for option in options for name in option.opts}
     words = iter(arguments)
     for word in words:

@@ -33,8 +33,8 @@ def find_history(  # noqa: PLR0913 - most are named
     With a `lookup`, it covers all of the cluster's targets.
     Raises ObjectNotFoundError if no backup is selected, and as `HistoryFlow.find`.
     """
-    copies = {each.current.backup.key: each for each in (lookup.each_once(selection) if lookup else ())}
-    listed = [each.current.backup for each in copies.values()] if lookup else selected.backups()
+    copies = {found.current.backup.key: found for found in (lookup.each_once(selection) if lookup else ())}
+    listed = [found.current.backup for found in copies.values()] if lookup else selected.backups()
     every = sorted(listed, key=age_order, reverse=True)
     backups = selection.of(every)
     if not backups:

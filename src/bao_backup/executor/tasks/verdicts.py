@@ -37,8 +37,8 @@ def result_of_verdicts(
     first = bad[0] if bad else None
     others = f"; {len(bad) - 1} more failed" if len(bad) > 1 else ""
     # That a snapshot is another tool's is a remark, and no warning.
-    ours = (each for each in verified if each in bad or is_backup_key(each.key))
-    own = [f"{each.key}: {each.message}" for each in ours if each.message and each != first]
+    ours = (verdict for verdict in verified if verdict in bad or is_backup_key(verdict.key))
+    own = [f"{verdict.key}: {verdict.message}" for verdict in ours if verdict.message and verdict != first]
     return Result(
         outcome=Outcome.FAILED if first else Outcome.SUCCEEDED,
         reason=first.reason if first else reason,

@@ -382,7 +382,7 @@ class Lookup:
                 if key == LATEST
                 else find_backups(target.backups, key)
             )
-            fitting = (each for each in matches if each.good and (before is None or each.taken <= before))
+            fitting = (match for match in matches if match.good and (before is None or match.taken <= before))
             found += [Found(target, backup) for backup in islice(fitting, 1)]
         return sorted(found, key=lambda holder: holder.backup.taken, reverse=True)
 
@@ -400,7 +400,7 @@ class Lookup:
 def _copies_of(key: str, targets: Iterable[ListedTarget]) -> Iterator[Found]:
     """The backup in each of these targets, whether it is encrypted there or not."""
     for target in targets:
-        yield from (Found(target, each) for each in target.backups if plain_key(each.key) == plain_key(key))
+        yield from (Found(target, copy) for copy in target.backups if plain_key(copy.key) == plain_key(key))
 
 
 def _each_backup(targets: Sequence[ListedTarget]) -> list[Found]:
