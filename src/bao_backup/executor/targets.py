@@ -160,6 +160,7 @@ def _copy(
         Role.PRIMARY if fallback is None else Role.FALLBACK,
         other_fallbacks,
         environment,
+        routine=True,
     )
     planned = copy.plan(order, context)
     newest = max((each.modified for each in planned.copies if each.good), default=None)

@@ -91,12 +91,14 @@ def test_a_copy_says_how_many_the_new_recipient_cannot_open(command, world, anna
 
 
 def test_so_does_a_copy_between_the_targets_of_a_document(command, world, anna, ben):
-    """Only of the recipient that is new."""
+    """Only of the recipient that is new. The copies that follow later backups do not repeat it."""
     encrypt_to(world, anna)
     take(command)
     encrypt_to(world, anna, ben, secondaryTargets=[{"name": "off", "target": place(world, "off")}])
     (warning,) = command("backup", "-o", "json").json["warnings"]
     assert f"{ben.recipient} cannot open 1 of 2 encrypted backups" in warning
+    assert command("backup", "-o", "json").json["warnings"] == []
+    assert f"{ben.recipient} cannot open 1 of 3 encrypted backups" in command("copy").err
 
 
 def test_plain_copies_beside_encrypted_ones_are_told(command, world, anna):

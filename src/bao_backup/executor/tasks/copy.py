@@ -74,6 +74,8 @@ class CopyOrder:
     environment: Mapping[str, str] | None = None
     #: How to repeat the request with a private key.
     identity_hint: str = "give the private key of a recipient"
+    #: Whether it follows a backup or a schedule. Then it warns only about the recipients of new copies.
+    routine: bool = False
 
     @property
     def repairs_primary(self) -> bool:
@@ -214,7 +216,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
     second, prefix, rules = order.second, order.selected.prefix, order.rules
     outcomes: list[RouteOutcome] = []
     if planned.handover is not None:
-        outcomes.append(copy_along(planned.handover, order.percent, context))
+        outcomes.append(copy_along(planned.handover, order.percent, context, routine=order.routine))
     # Its retention must not delete what the primary target still waits for.
     handed_over = not any(v.exit_code == StorageError.exit_code for done in outcomes for v in done.verdicts)
     copies, since = planned.copies, order.selection.since
@@ -232,7 +234,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
             context.clock.now(),
             repairs_primary=order.repairs_primary,
         )
-        outcomes.append(copy_along(route, order.percent, context))
+        outcomes.append(copy_along(route, order.percent, context, routine=order.routine))
         too_old += (b for b in missing_copies(route.backups, copies) if since is not None and b.taken < since)
         if not outcomes[-1].error and (route.missing or any(copy.marked for copy in copies)):
             copies = list_backups(second, prefix)

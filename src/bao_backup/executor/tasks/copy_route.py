@@ -78,8 +78,11 @@ class RouteOutcome:
     archived: int
 
 
-def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
-    """Copy what the destination lacks. There, a copy that lost more than `percent` of a mount is marked."""
+def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
+    """Copy what the destination lacks. There, a copy that lost more than `percent` of a mount is marked.
+
+    A `routine` copy does not repeat that a new recipient cannot open earlier copies: that lasts for months.
+    """
     source, destination, target = route.source, route.destination, route.destination.target
     there = {plain_key(copy.key) for copy in route.copies if copy.good}
     left_out = [backup for backup in route.wanted if not backup.good and plain_key(backup.key) not in there]
@@ -117,8 +120,9 @@ def copy_along(route: Route, percent: int, context: RunContext) -> RouteOutcome:
     if interrupted is None and route.role is Role.PRIMARY:
         warnings += _pass_on_releases(route, percent, context)
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
+    earlier = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(
-        destination.store, target.recipients, route.wanted, route.copies, copied, context
+        destination.store, target.recipients, route.wanted, earlier, copied, context
     )
     warnings += _describe_broken_twins(route, copied)
     done = {verified.key for verified in verdicts}

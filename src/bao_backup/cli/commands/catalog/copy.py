@@ -137,8 +137,9 @@ def _order(
     if source.target_name not in {None, "", PRIMARY}:
         hint = advice_for(source).with_identity()
         return CopyOrder(selected, second, selection, rules, Role.SECONDARY, identity_hint=hint)
-    if selected.settings is not None and selected.settings.fallback:  # a manager's run
-        return CopyOrder(selected, second, selection, rules, Role.FALLBACK)
+    if selected.settings is not None and source.config is None:  # a manager's run
+        role = Role.FALLBACK if selected.settings.fallback else Role.PRIMARY
+        return CopyOrder(selected, second, selection, rules, role, routine=True)
     if selected.spec is None or source.config is None:
         return CopyOrder(selected, second, selection, rules)
     fallbacks = fallback_locations(
