@@ -28,6 +28,7 @@ from bao_backup.core.documents.status import (
     ObservedSchedule,
     OperationLock,
     RepeatedSlots,
+    RunWarnings,
     SuccessfulBackup,
     TargetStatus,
     UpkeepStatus,
@@ -176,6 +177,7 @@ OUR_STATUS = BackupStatus(
     stored_backups=2,
     first_seen=MOMENT,
     expiries=(Expiry(subject="Token", time=MOMENT, issued=MOMENT, renewed=MOMENT, rotated=True),),
+    run_warnings=(RunWarnings(work="scrub", time=MOMENT, warnings=("it falls behind",)),),
     history="any text",
     last_recovery_duration="15.2s",
     conditions=(

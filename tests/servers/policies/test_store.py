@@ -218,7 +218,7 @@ ROWS = [
     ("backup", {"minKeep": 1}, ALL, set()),
     ("restore", {"maxCount": 1}, ALL, set()),
     ("prune", {"maxCount": 1}, {"receipt", "probe"}, ALL),
-    ("copy", {"maxCount": 1}, ALL, {"pinned", "shrunk"}),
+    ("copy", {"maxCount": 1}, ALL, {"pinned", "shrunk", "forked"}),
     ("verify", {"maxCount": 1}, {"receipt", "verified", "damaged", "opened", "drilled"}, {"damaged"}),
 ]
 
