@@ -127,10 +127,19 @@ def usual_kubeconfig() -> str:
     return os.environ.get("KUBECONFIG") or "~/.kube/config"
 
 
+def _may_exist(file: str) -> bool:
+    """A closed folder hides whether the file exists. Reading it then names the real cause."""
+    try:
+        os.stat(file)
+    except (OSError, ValueError) as error:
+        return isinstance(error, PermissionError)
+    return True
+
+
 def existing_files(kubeconfig: str) -> list[str]:
     """The file of --kubeconfig, or else the usual ones, without those that do not exist."""
     if kubeconfig:
-        return [kubeconfig] if os.path.exists(kubeconfig) else []
+        return [kubeconfig] if _may_exist(kubeconfig) else []
     paths = (os.path.expanduser(each) for each in usual_kubeconfig().split(os.pathsep))
     return [path for path in paths if os.path.exists(path)]
 
