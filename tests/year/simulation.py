@@ -5,7 +5,11 @@ The simulation notes what it made happen, without asking the product.
 
 from __future__ import annotations
 
+import hashlib
+import io
+import json
 import random
+import tarfile
 from datetime import timedelta
 
 from msgspec.structs import replace
@@ -48,6 +52,22 @@ DOCUMENT = {
 }
 
 
+def at_index(snapshot, index):
+    """The snapshot with another Raft index. A year reuses a few snapshots, but the index never falls."""
+    with tarfile.open(fileobj=io.BytesIO(snapshot)) as archive:
+        members = {member.name: archive.extractfile(member).read() for member in archive}
+    members["meta.json"] = json.dumps(json.loads(members["meta.json"]) | {"Index": index}).encode()
+    sums = (f"{hashlib.sha256(members[name]).hexdigest()}  {name}\n" for name in ("meta.json", "state.bin"))
+    members["SHA256SUMS"] = "".join(sums).encode()
+    written = io.BytesIO()
+    with tarfile.open(fileobj=written, mode="w:gz", compresslevel=0) as archive:
+        for name, body in members.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(body)
+            archive.addfile(member, io.BytesIO(body))
+    return written.getvalue()
+
+
 class Year:
     """One cluster. Each backup gets one of `snapshots`, chosen by the seed."""
 
@@ -61,7 +81,9 @@ class Year:
         self.snapshots = snapshots
         self.settings = settings_from_document(self.world.document, str(folder))
         self.store = MemoryStore(now=self.now)
-        self.server = MemoryCluster(lambda: [self.chance.choice(self.snapshots)])
+        self.server = MemoryCluster(
+            lambda: [at_index(self.chance.choice(self.snapshots), 10_000 + len(self.taken))]
+        )
         self.server.now = self.now
         self.selected = SelectedBackups(
             OpenTarget(self.store, self.settings.target, self.settings.credentials),
