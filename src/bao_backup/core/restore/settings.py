@@ -82,6 +82,11 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     #: Whether nobody sees the proposal before the restore begins. A Job sets it only with other sources.
     unattended: bool = False
     force: bool = False
+    #: Whether the servers are new, and the restore initialises one of them. It uses no login (`bao.auth`),
+    #: makes no safety backup, and ignores `accept_other_keys` and `follow_leader`.
+    initialize: bool = False
+    #: With `initialize`: the document's addresses that options replace. No server there may be initialised.
+    former_addresses: tuple[str, ...] = ()
     #: Whether to restore even if the cluster needs other unseal keys afterwards.
     accept_other_keys: bool = False
     #: Whether the snapshot may go to the address that the leader advertises, if the given one is a balancer.

@@ -97,6 +97,10 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     safety_key: str = ""
     #: For a restore: the standbys that answer with old policies and mounts until they are restarted.
     stale_standbys: StaleStandbys | None = None
+    #: For a restore that initialised the server: whether it has the backup, and waits for its unseal keys.
+    awaiting_keys: bool = False
+    #: For such a restore: what a person must do before all nodes serve the data. Empty: nothing.
+    next_step: str = ""
     #: For a drill: the measured recovery time.
     recovery_seconds: float = 0.0
     #: Who ran it: "system:serviceaccount:vault:prod-backup-serviceaccount", or "alice@host".

@@ -189,6 +189,7 @@ def _shortened(result: Result, room: _Room) -> Result:
         result,
         reason=_cut(result.reason, _LONGEST_NAME),
         message=_cut(result.message, room.message),
+        next_step=_cut(result.next_step, room.message // 2),
         key=_whole_key(result.key),
         safety_key=_whole_key(result.safety_key),
         location=result.location if _size(result.location) <= room.line else "",
