@@ -6,7 +6,8 @@ image:
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
-  # "sha256:..." pins the image whatever happens to its tag; it wins over `tag`.
+  # "sha256:..." pins the image of the manager and its runs, and wins over `tag`. The manager's account may still
+  # start any other tag of the repository, unless you set `admission.exactImages`.
   digest: ""
   # Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
@@ -76,6 +77,10 @@ admission:
   # Refuse documents that ask for more than `allowed` when they are applied, and limit the manager's own account to
   # runs. The manager itself goes by `allowed` in any case.
   enabled: true
+  # true: the manager's account may start only the configured image, those in `allowed.images`, and during an upgrade
+  # the previous one. false: also every other tag and digest of the repository. With true, no run starts during a
+  # `helm rollback`, or an upgrade by `helm template` or Argo CD, until a manager with the configured image leads.
+  exactImages: false
 
 # The definitions of OpenBaoCluster and OpenBaoRestore.
 crds:

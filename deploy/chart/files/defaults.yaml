@@ -41,6 +41,7 @@ allowed:
   egressRules: false
 admission:
   enabled: true
+  exactImages: false
 crds:
   install: true
 run:

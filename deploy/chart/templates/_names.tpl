@@ -134,11 +134,17 @@ each.mountPath.matches('^(/([^/.]|[.][^/.]|[.][.][^/])[^/]*)+/?$') && (each.moun
 
 {{/*
 The images that a manager of another revision may give its runs, as regular expressions in a list of CEL. A rollback
-applies a policy that was rendered before the later image was known, so each tag and digest of the repository counts.
+applies a policy that was rendered before the later image was known, so each tag and digest of the repository counts,
+unless `admission.exactImages` is set.
 */}}
 {{- define "bao-backup.otherRevisions" -}}
 {{- $image := default (include "bao-backup.image" .) .Values.run.image -}}
 {{- $repository := regexReplaceAll "(:[^/@]+)?(@[^/]+)?$" $image "" -}}
 {{- $earlier := include "bao-backup.patterns" (include "bao-backup.earlierImages" . | fromJsonArray) | fromJsonArray -}}
+{{- if .Values.admission.exactImages -}}
+{{- /* CEL cannot type an empty list, so the image itself is repeated. */ -}}
+{{- concat (include "bao-backup.patterns" (list $image) | fromJsonArray) $earlier | toJson -}}
+{{- else -}}
 {{- prepend $earlier (printf "^%s[:@][^/]+$" (replace "." "[.]" $repository)) | toJson -}}
+{{- end -}}
 {{- end -}}

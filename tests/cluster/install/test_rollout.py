@@ -38,7 +38,7 @@ class Rollout:
         done = call_helm(*arguments, *where, *(("--values", "-") if values else ()), values=values)
         assert done.returncode == 0, done.stderr
 
-    def upgrade(self, chart, image):
+    def upgrade(self, chart, image, /, **more):
         """Install or upgrade the release, and wait for its policy. Returns the options of its managers."""
         repository, _, tag = image.rpartition(":")
         values = {
@@ -47,6 +47,7 @@ class Rollout:
             "crds": {"install": False},
             "serviceAccount": {"create": False, "name": ACCOUNT},
             "allowed": {"images": [SERVER], "endpoints": ["s3.example"]},
+            **more,
         }
         self.helm("upgrade", "--install", "bao-backup", chart, values=values)
         self.site.until("the policy", lambda: self.admits(image) and not any(map(self.admits, FOREIGN)))
@@ -123,3 +124,17 @@ def test_every_revision_begins_work_and_finishes_that_of_others(site, rollout):
         assert rollout.begin("first") == {V1}
         rollout.finish("later")
         assert V1 in site.until_told("EarlierImageUsed", "first-backup")[0]
+
+
+def test_exact_images_close_the_other_tags_of_the_repository(site, rollout):
+    """The image from before an upgrade stays allowed: its managers work until they are replaced."""
+    repository, digest = V2.rpartition(":")[0], "sha256:" + "a" * 64
+    others = (V3, f"{repository}@sha256:{'b' * 64}")
+    rollout.upgrade(CHART, V2)
+    assert all(map(rollout.admits, others))
+    rollout.upgrade(
+        CHART, V2, image={"repository": repository, "digest": digest}, admission={"exactImages": True}
+    )
+    site.until("the exact policy", lambda: not any(map(rollout.admits, others)))
+    assert rollout.admits(f"{repository}@{digest}")
+    assert rollout.admits(V2)
