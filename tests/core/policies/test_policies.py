@@ -68,6 +68,36 @@ def test_a_restore_has_another_role_for_its_certificate() -> None:
         assert f"bao write auth/cert/certs/{granted} 'certificate=@<CA_FILE>'" in printed
 
 
+LOGINS = [
+    {"tokenSecretRef": {"name": "login"}},
+    *({"auth": secret(method)} for method in ("approle", "userpass", "ldap", "cert")),
+    {"auth": {"method": "kubernetes", "role": "backups"}},
+    {"auth": {"method": "jwt", "role": "backups", "mountPath": "elsewhere"}},
+]
+
+
+@pytest.mark.parametrize("login", LOGINS)
+def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
+    """Whichever login the backups use."""
+    document = cluster(MINIO | KEYS, **login)
+    document["spec"]["restore"] = {"jwtAuthRole": "restores"}
+    printed = to_script([server.server_bundle(asked(document, Purpose.RESTORE))])
+    assert "bao write auth/jwt-operator/role/restores role_type=jwt" in printed
+    assert "bound_subject=system:serviceaccount:openbao:prod-restore-serviceaccount" in printed
+    assert "Secret" not in printed
+
+
+@pytest.mark.parametrize("login", LOGINS[:5])
+def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -> None:
+    """They can overwrite the cluster."""
+    bundle = server.server_bundle(asked(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
+    advice = bundle.steps[-1].why
+    assert re.search("a Secret of (its|the restore's) own", advice)
+    assert "the run's Secret" not in advice
+    assert "secrets/login" not in advice
+    assert any("spec.restore.jwtAuthRole" in note for note in bundle.notes)
+
+
 def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
     """Below the same prefix. Without a second target, there are no such rights."""
     backups = statements(s3_policy.aws_policy(CASES["aws-copy"]))["Backups"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import WorkloadIdentity
@@ -12,7 +13,7 @@ from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_at
-from bao_backup.core.server.auth_methods import Proof
+from bao_backup.core.server.auth_methods import AuthMethod
 
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_RESTORE_ROLE = "openbao-operator-restore"
@@ -50,8 +51,19 @@ def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Ac
         annotations=(target.workload_identity or WorkloadIdentity()).service_account_annotations,
         project=target.gcs.project if target.gcs else "",
     )
+    return _for(request, purpose, accounts, _restore_role_login(document))
+
+
+def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
+    """The JWT login with the cluster's role for restores, however backups log in. None without a role."""
+    oidc, backups = document.spec.self_init.oidc, document.login
     role = document.spec.restore.jwt_auth_role or (OIDC_RESTORE_ROLE if oidc.enabled else "")
-    return _for(request, purpose, accounts, role)
+    if not role:
+        return None
+    if backups is not None and backups.method is AuthMethod.JWT and (backups.file or backups.secret):
+        # A machine has a token of its own, which a restore presents at the same mount.
+        return replace(backups, role=role)
+    return Auth(method=AuthMethod.JWT, role=role, audience=oidc.audience)
 
 
 def request_of_target(
@@ -86,7 +98,7 @@ def request_of_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) 
         account=accounts.backup,
         keys=bool(credentials.folder) and not target.role_arn,
     )
-    return _for(request, purpose, accounts, "")
+    return _for(request, purpose, accounts, None)
 
 
 def _without_copies(namespace: str, name: str) -> DocumentError:
@@ -94,16 +106,18 @@ def _without_copies(namespace: str, name: str) -> DocumentError:
     return DocumentError(f"read the document {namespace}/{name}", [problem])
 
 
-def _for(request: PolicyRequest, purpose: Purpose, accounts: Accounts, role: str) -> PolicyRequest:
+def _for(
+    request: PolicyRequest, purpose: Purpose, accounts: Accounts, restore_login: Auth | None
+) -> PolicyRequest:
     """Restores have their own ServiceAccount and role, so that backups cannot restore."""
     if purpose is Purpose.PRUNE:
         # Its credentials are always in a Secret: backups have the same ServiceAccount, and every role of it.
         return replace(request, purpose=purpose, keys=True, target=replace(request.target, role_arn=""))
     if purpose is not Purpose.RESTORE:
         return replace(request, purpose=purpose)
-    auth = request.auth
-    if auth is not None:
-        # Without a role, that of the policy's name.
-        auth = replace(auth, role=role if auth.method.facts.proof is Proof.POD_TOKEN else "")
+    auth = restore_login
+    if auth is None and request.auth is not None:
+        # An empty role is printed with the policy's name.
+        auth = replace(request.auth, role="")
     beside = request.token_subject
     return replace(request, purpose=purpose, auth=auth, account=accounts.restore, beside=beside)

@@ -99,6 +99,12 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody "
             "permanently: anyone who can restore can replace every policy of the server."
         )
+        if request.auth is not None and not request.auth.role:
+            found.append(
+                "The document names no role for restores, so name this login in the OpenBaoRestore, or log "
+                "in and give the token to restore --token-file. restore --kubernetes needs a role: set "
+                "spec.restore.jwtAuthRole, and print this again."
+            )
         if not request.force:
             found.append(f"A restore with force: true needs {FORCE}, too (--force prints it).")
     if request.auth is None:

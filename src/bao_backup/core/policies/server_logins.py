@@ -6,7 +6,7 @@ import math
 
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.policies.bundle import PolicyStep, command
-from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest
+from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import partition_of, role_arn
 from bao_backup.core.server.auth_methods import AuthMethod
 
@@ -81,7 +81,7 @@ def _approle(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicySte
         _mount(auth),
         PolicyStep(why="The role.", commands=(write,)),
         PolicyStep(
-            why="The credentials of the run: the files of its Secret. Remove them afterwards.",
+            why=f"The credentials of the run: the files of {_secret_of(request)}. Remove them afterwards.",
             commands=credentials,
         ),
     )
@@ -96,16 +96,17 @@ def _userpass(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicySt
         "head -c 32 /dev/urandom | base64 | tr -d '\\n' > password",
         command("bao", "write", path, "password=@password", *_token_parameters(request, policy)),
     )
-    why = "The user, with a random password, as the files of the run's Secret. Remove them afterwards."
+    why = f"The user, with a random password, as the files of {_secret_of(request)}. Remove them afterwards."
     return _mount(auth), PolicyStep(why=why, commands=commands)
 
 
-def _ldap(_: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _ldap(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     user = auth.role or policy
     config = command("bao", "write", f"auth/{auth.mount}/config", "url=<LDAP_URL>", "userdn=<USER_DN>")
     grant = command("bao", "write", f"auth/{auth.mount}/users/{user}", f"policies={policy}")
     why = (
-        "The policy, for this user of the directory. Its name and password are the files of the run's Secret."
+        "The policy, for this user of the directory. Its name and password are the files of "
+        f"{_secret_of(request)}."
     )
     return _mount(auth, config), PolicyStep(why=why, commands=(grant,))
 
@@ -117,7 +118,7 @@ def _cert(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, 
     )
     why = (
         "The role: only for certificates of this CA with this common name, so that a renewed one works, too. "
-        "Certificate and key are the files tls.crt and tls.key of the run's Secret."
+        f"Certificate and key are the files tls.crt and tls.key of {_secret_of(request)}."
     )
     return _mount(auth), PolicyStep(why=why, commands=(role,))
 
@@ -164,17 +165,31 @@ def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
     return _mount(auth), PolicyStep(why=why, commands=(role,))
 
 
-def _token(_: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     create = command(
         *("bao", "token", "create", "-orphan", "-no-default-policy", f"-policy={policy}"),
         *(f"-ttl={_TOKEN_TTL}", "-field=token"),
     )
+    if request.purpose is Purpose.RESTORE:
+        why = (
+            "A token that can overwrite the cluster, valid for 32 days. Create it when you need it, and "
+            "revoke it afterwards. Give the file to restore --token-file, or name a Secret of its own in "
+            "spec.tokenSecretRef of the OpenBaoRestore. Backups keep their own token."
+        )
+        return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
     why = (
         f"A token. Move the file into the run's Secret: on a machine, to secrets/{auth.secret or 'NAME'}/. "
         "The token expires after 32 days, and nothing renews it. Runs warn 14 days before, but "
         "another login method is better."
     )
     return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
+
+
+def _secret_of(request: PolicyRequest) -> str:
+    """Where credentials belong. Those of a restore must never replace those of the backups."""
+    if request.purpose is Purpose.RESTORE:
+        return "a Secret of the restore's own, never that of the backups"
+    return "the run's Secret"
 
 
 def _mount(auth: Auth, *configure: str) -> PolicyStep:
