@@ -53,6 +53,7 @@ from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
 from bao_backup.flows.catalog.fork_sides import find_fork
 from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.catalog.replaced_cluster import find_replacement
 from bao_backup.flows.catalog.scrub import ScrubOutcome
 from bao_backup.flows.catalog.stand_ins import Copies
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
@@ -297,8 +298,11 @@ class Catalogue:
         if not self._targets.other_sources or key in {OLDEST, RANDOM}:
             selected = self._selected()
             found = selected.find_readable(key, context.reporter)
-            if key == LATEST and (fork := find_fork(self._store, found, selected.backups())):
-                raise fork.refusal(ProgramAdvice())
+            if key == LATEST:
+                backups = selected.backups()
+                replacement = find_replacement(self._store, found, backups, self._trusted)
+                if doubt := replacement or find_fork(self._store, found, backups):
+                    raise doubt.refusal(ProgramAdvice())
             return BackupChoice(key=found.key)
         if key == LATEST:
             return BackupChoice(latest=True)

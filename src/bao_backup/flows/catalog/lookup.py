@@ -42,6 +42,7 @@ from bao_backup.flows.catalog.fork_sides import Fork, find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.read import read_back, read_receipt
+from bao_backup.flows.catalog.replaced_cluster import Replacement, find_replacement
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.catalog.stand_ins import Copies, Fault, Found
@@ -115,6 +116,7 @@ class Lookup:
         further = self._stand_ins(choice.original, by_name=False, but=choice.copy) if stand_in else ()
         copies = Copies(choice.original if choice.fault else choice.copy, further, self._announce)
         copies.fork = self._find_fork(choice.original.backup)
+        copies.replacement = self._find_replacement(choice)
         if choice.fault:
             copies.replace_by(choice.copy, choice.fault)
         return copies
@@ -219,6 +221,30 @@ class Lookup:
             if marked := next((b for b in target.backups if b.forked and b.taken <= chosen.taken), None):
                 mark = f"in the target {target.name}, {marked.key} has forked"
                 targets.warn(f"{chosen.key} may be of either side of a fork: {mark}")
+        return None
+
+    def _find_replacement(self, choice: _Choice) -> Replacement | None:
+        """The replacement that any target shows: the disaster may have emptied the primary one, too.
+
+        A target that does not decide can stop an unattended restore that way, but never selects its backup.
+        """
+        targets, chosen = self.targets, choice.original
+        answered = [*targets.wait_for(targets.deciding), *targets.within_grace(targets.others)]
+        primary = [target for target in answered if target.name == targets.names[0]]
+        for target in answered:
+            found = find_replacement(
+                target.store, chosen.backup, target.backups, self._trusted, choice.copy.receipt
+            )
+            if found is None:
+                continue
+            # The primary target has judged two backups that it holds. Only a copy passes its `accept` on.
+            judged = all(any(_copies_of(key, primary)) for key in (found.marked, found.fuller))
+            if judged and target.name != targets.names[0]:
+                continue
+            if target.name != chosen.target.name:  # `_warn_of_better` covers that one
+                found = found._replace(description=f"{found.description}, in the target {target.name}")
+                targets.warn(found.description)
+            return found
         return None
 
     def _describe_newer_elsewhere(self, chosen: StoredBackup, before: datetime | None) -> str:

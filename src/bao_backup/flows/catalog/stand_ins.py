@@ -18,6 +18,7 @@ from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.flows.catalog.across import ListedTarget
 from bao_backup.flows.catalog.fork_sides import Fork
 from bao_backup.flows.catalog.reading import verify_listed
+from bao_backup.flows.catalog.replaced_cluster import Replacement
 from bao_backup.flows.catalog.source import SnapshotSource, find_object, open_source
 from bao_backup.flows.run_context import RunContext
 
@@ -68,6 +69,8 @@ class Copies:
         self.original = self.current = original
         #: Of "latest": the fork that it may be on either side of.
         self.fork: Fork | None = None
+        #: Of "latest": the former cluster's backup that holds more.
+        self.replacement: Replacement | None = None
         self._stand_ins: Iterator[Found] = iter(stand_ins)
         self._announce = announce
         #: The errors of the current copy, from its readers.

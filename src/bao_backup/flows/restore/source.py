@@ -47,6 +47,7 @@ from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.read import Readable, needs_identity, read_receipt, snapshot_chunks
 from bao_backup.flows.catalog.reading import read_chunks, read_contents
+from bao_backup.flows.catalog.replaced_cluster import Replacement, find_replacement
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
 from bao_backup.flows.catalog.stand_ins import Copies, Found, read_any
@@ -119,6 +120,11 @@ class BackupSource:
         """Where the backup is read. After `prove`, that is the target of the copy that was whole."""
         return self._source
 
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The warnings so far, also if `prove` failed."""
+        return tuple(self._warnings)
+
     def prove(self) -> ProvenBackup:
         """Find and verify the backup.
 
@@ -188,7 +194,7 @@ class BackupSource:
 
     def _open(self) -> SnapshotSource:
         if self._copies is not None:
-            self._refuse_unattended(self._copies.fork)
+            self._refuse_unattended(self._copies.fork, self._copies.replacement)
             return self._copies.open(self._open_copy)
         place = self._settings.source
         where = self._source.location or self._settings.choice.file
@@ -198,10 +204,19 @@ class BackupSource:
         recorder = Recorder(place.target if place else None, lambda: self._signing_key)
         return SnapshotSource(self._source, stored, self._context, receipt, recorder)
 
-    def _refuse_unattended(self, fork: Fork | None) -> None:
-        """Only a person chooses a side of a fork: by confirming the warning, or by the expected digest."""
-        settings = self._settings
-        if fork is not None and (settings.unattended or settings.restore) and not settings.choice.sha256:
+    def _refuse_unattended(self, fork: Fork | None, replacement: Replacement | None) -> None:
+        """Only a person chooses a side of a fork, or the backup of a new cluster over a fuller one.
+
+        They do so by confirming the warning, or by what they expect of the backup.
+        """
+        settings, choice = self._settings, self._settings.choice
+        if not (settings.unattended or settings.restore) or choice.sha256:
+            return
+        if replacement is not None and not (
+            choice.cluster_id and choice.cluster_id == replacement.cluster_id
+        ):
+            raise replacement.refusal(self._advice)
+        if fork is not None:
             raise fork.refusal(self._advice)
 
     def _open_copy(self, copy: Found) -> SnapshotSource:
@@ -357,8 +372,9 @@ class BackupSource:
                 if fuller := describe_fuller(self._source, backup, backups):
                     self._warnings.append(fuller)
                 if fork := find_fork(self._source, backup, backups):
-                    self._refuse_unattended(fork)
                     self._warnings.append(fork.warning)
+                replacement = find_replacement(self._source, backup, backups, self._trusted, receipt)
+                self._refuse_unattended(fork, replacement)
                 return backup.key, receipt
             self._context.reporter.report(
                 f"{backup.key} was taken later than its slot, and later than is wanted"
