@@ -61,6 +61,12 @@ spec:
                 - rule: '!self.overrideOperationLock || self.force'
                   message: 'expected only with force: true'
                   fieldPath: .overrideOperationLock
+                - rule: '!(has(self.initialize) && self.initialize) || !(has(self.auth) || (has(self.jwtAuthRole)
+                    && self.jwtAuthRole != '''') || (has(self.tokenSecretRef) && has(self.tokenSecretRef.name)
+                    && self.tokenSecretRef.name != ''''))'
+                  message: 'expected no auth, jwtAuthRole or tokenSecretRef with it: an empty server has
+                    no logins'
+                  fieldPath: .initialize
                 - rule: self == oldSelf
                   message: 'expected no change: a restore is made once, by a document of its own'
               properties:
@@ -600,6 +606,10 @@ spec:
                     maxSnapshotSizeBytes:
                       x-kubernetes-preserve-unknown-fields: true
                       description: 'Of a later version: accepted, and ignored.'
+                initialize:
+                  type: boolean
+                  description: Initialise empty servers, and restore into them, without a login or a safety
+                    backup. It is refused if any server is initialised.
                 jwtAuthRole:
                   type: string
                   maxLength: 512

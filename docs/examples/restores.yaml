@@ -84,3 +84,12 @@ spec:
   cluster: bao
   source: {latest: true}
   tokenSecretRef: {name: bao-root}  # short for auth {method: token, secretRef: {name: bao-root}}: key token
+---
+# --- 5. into empty servers, after a disaster ------------------------------------------------------------
+apiVersion: openbao.org/v1alpha1
+kind: OpenBaoRestore
+metadata: {name: disaster, namespace: production}
+spec:
+  cluster: bao
+  source: {latest: true}
+  initialize: true                # default false: true needs no login, and is refused if any server is initialised

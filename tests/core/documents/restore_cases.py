@@ -43,6 +43,14 @@ WRONG_RESTORES: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{S}.expectedVersion": "x" * 65}, {f"{S}.expectedVersion": "at most 64"}),
     # who, and how
     ({"spec.overrideOperationLock": True}, {"spec.overrideOperationLock": "only with force"}),
+    *(
+        ({"spec.initialize": True, **login}, {"spec.initialize": "an empty server has no logins"})
+        for login in (
+            {"spec.jwtAuthRole": "restore"},
+            {"spec.tokenSecretRef": {"name": "t"}},
+            {"spec.auth": {"method": "jwt", "role": "r"}},
+        )
+    ),
     (
         {"spec.auth": {"method": "jwt", "role": "r"}, "spec.tokenSecretRef": {"name": "t"}},
         {"spec.tokenSecretRef": "one login"},
@@ -71,6 +79,8 @@ RIGHT_RESTORES: list[dict[str, Any]] = [
         f"{S}.expectedSize": 8 * 1024**3,
     },
     {"spec.force": True, "spec.overrideOperationLock": True, "spec.safetyBackup": False},
+    {"spec.initialize": True},
+    {"spec.initialize": False, "spec.jwtAuthRole": "restore"},
     {"spec.tokenSecretRef": {"name": "root-token"}, "spec.image": "registry.example.com/bao-backup:1"},
     {"spec.tokenSecretRef": {}, "spec.jwtAuthRole": "restore"},
     {"spec.auth": {"method": "approle", "secretRef": {"name": "login"}}},

@@ -1,8 +1,8 @@
 """The document `OpenBaoRestore`: one restore of one backup into one cluster.
 
 Field for field compatible with the existing OpenBao operator's, with the additions of its later
-versions that mean something here; `source.latest`, `source.before`, `safetyBackup`, `auth`,
-`activeDeadlineSeconds` and `jobTemplate` are our own.
+versions that mean something here; `source.latest`, `source.before`, `initialize`, `safetyBackup`,
+`auth`, `activeDeadlineSeconds` and `jobTemplate` are our own.
 """
 
 from __future__ import annotations
@@ -86,16 +86,33 @@ class RestoreSourceSpec(DocumentPart, frozen=True, kw_only=True):
 class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     """The specification of a restore. It cannot change after its creation."""
 
-    decisive: ClassVar[tuple[str, ...]] = ("force", "accept_other_keys", "override_operation_lock")
+    decisive: ClassVar[tuple[str, ...]] = (
+        "force",
+        "accept_other_keys",
+        "override_operation_lock",
+        "initialize",
+    )
     rules: ClassVar[tuple[Rule, ...]] = (
         *ONE_LOGIN,
         only_if("overrideOperationLock", Given("force"), "expected only with force: true"),
+        only_if(
+            "initialize",
+            ~(Given("auth") | Given("jwtAuthRole") | Given("tokenSecretRef.name")),
+            "expected no auth, jwtAuthRole or tokenSecretRef with it: an empty server has no logins",
+        ),
     )
 
     cluster: Annotated[
         str, Meta(min_length=1), checked(check_object_name, "Name of the OpenBaoCluster that is overwritten.")
     ]
     source: Annotated[RestoreSourceSpec, Meta(description="The backup.")]
+    initialize: Annotated[
+        bool,
+        Meta(
+            description="Initialise empty servers, and restore into them, without a login or a safety backup."
+            " It is refused if any server is initialised."
+        ),
+    ] = False
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
     auth: Annotated[Auth | None, Meta(description="How to log in.")] = None
@@ -132,6 +149,11 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     target_lifecycle: _Ignored = None
     cleanup_after_seconds: _Ignored = None
     service_account_name: _Ignored = None
+
+    @property
+    def takes_safety_backup(self) -> bool:
+        """Whether the present data is backed up first. An empty server has none."""
+        return self.safety_backup and not self.initialize
 
     @property
     def identity_secret(self) -> str:

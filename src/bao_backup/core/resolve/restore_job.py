@@ -71,6 +71,7 @@ def restore_settings_from_documents(
         source=_place(source, cluster, IN_POD.storage),
         other_sources=others,
         unattended=bool(others),
+        initialize=restore.spec.initialize,
         force=restore.spec.force,
         accept_other_keys=restore.spec.accept_other_keys,
         safety=_place(safety, cluster, _safety_folder(safety, source)) if safety else None,
@@ -88,7 +89,7 @@ def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | 
 
 def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
     """The target for the safety backup: that of the cluster's backups, or else the source. May be None."""
-    if not restore.spec.safety_backup:
+    if not restore.spec.takes_safety_backup:
         return None
     return _target_of_cluster(restore, cluster) or restore.spec.source.target
 
@@ -116,9 +117,12 @@ def _other_sources(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[Ot
 def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | None:
     """The login: the restore's own, or else the cluster's role for restores. None without any.
 
-    An empty audience means the manager's default.
+    An empty audience means the manager's default. With `initialize`, the login is a token without a Secret:
+    the run gets it from the server that it initialises.
     """
     spec, oidc = restore.spec, cluster.spec.self_init.oidc
+    if spec.initialize:
+        return Auth(method=AuthMethod.TOKEN)
     auth = spec.auth
     if auth is None and spec.token_secret and not spec.jwt_auth_role:
         auth = Auth(method=AuthMethod.TOKEN, secret_ref=spec.token_secret_ref)

@@ -48,7 +48,7 @@ def _read(document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy:
 def needs_backup_settings(restore: OpenBaoRestore) -> bool:
     """Whether the restore needs any part of its cluster's `spec.backup`."""
     spec = restore.spec
-    return spec.source.target is None or spec.safety_backup or spec.job_template is None
+    return spec.source.target is None or spec.takes_safety_backup or spec.job_template is None
 
 
 def _reduced(

@@ -57,6 +57,7 @@ CASES: dict[str, JobOptions] = {
 RESTORE_CASES: dict[str, JobOptions] = {
     "own": OPTIONS,
     "other": OPTIONS,
+    "empty": OPTIONS,
     "bare": replace(OPTIONS, openshift=True),
     "volume": OPTIONS,
 }

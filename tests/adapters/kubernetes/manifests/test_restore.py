@@ -123,3 +123,13 @@ def test_every_secret_is_mounted_read_only_at_a_place_of_its_own(case: str) -> N
     for volume in pod["volumes"]:
         if "secret" in volume or "projected" in volume:
             assert mounts[volume["name"]]["readOnly"] is True
+
+
+def test_a_restore_that_initializes_gets_no_login() -> None:
+    """It makes no safety backup either, so it has neither the primary target's keys nor the signing key."""
+    volumes = objects_of_restore("empty").job["spec"]["template"]["spec"]["volumes"]
+    secrets = {volume["secret"]["secretName"] for volume in volumes if "secret" in volume}
+    assert secrets == {"openbao-ca", "offsite-keys", "backup-identity"}
+    assert not any("projected" in volume for volume in volumes)
+    settings = restore_settings_from_documents(*restore_of("empty"), audience="")
+    assert (settings.initialize, settings.safety) == (True, None)

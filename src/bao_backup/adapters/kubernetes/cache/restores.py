@@ -30,6 +30,8 @@ Place = tuple[str, str]
 RESTORED_BY_VELERO = "velero.io/restore-name"
 #: The OpenBao operator sets this annotation on each document that it moves to its new group.
 MOVED_BY_OPERATOR = "migration.kubebao.org/source-uid"
+#: kubectl and Argo CD keep the applied document here, with the fields that the API server dropped.
+LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class CachedRestore(NamedTuple):
@@ -53,6 +55,8 @@ class CachedRestore(NamedTuple):
     api_version: str
     #: The hosts that its target may ask over plain HTTP.
     plain_http: tuple[str, ...] = ()
+    #: Whether it was applied with `spec.initialize`, and the API server dropped that field.
+    initialize_pruned: bool = False
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Self:
@@ -73,6 +77,7 @@ class CachedRestore(NamedTuple):
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
             api_version=body.get("apiVersion") or RESTORES[0],
+            initialize_pruned=_initializes(_last_applied(metadata)) and not _initializes(body),
         )
 
     @property
@@ -110,6 +115,18 @@ class CachedRestore(NamedTuple):
             return parse_restore(document, strict=False), ()
         except DocumentError as error:
             return None, error.problems
+
+
+def _last_applied(metadata: Mapping[str, Any]) -> object:
+    try:
+        return msgspec.json.decode((metadata.get("annotations") or {}).get(LAST_APPLIED, "null"))
+    except (msgspec.DecodeError, RecursionError):
+        return None  # anybody may write the annotation
+
+
+def _initializes(document: object) -> bool:
+    spec = document.get("spec") if isinstance(document, Mapping) else None
+    return isinstance(spec, Mapping) and spec.get("initialize") is True
 
 
 class RestoreCache:

@@ -74,6 +74,8 @@ def _for_server(work: JobWork) -> list[MountedVolume]:
     connection = work.cluster.spec.connection
     if connection is not None and connection.client_cert_secret_ref is not None:
         found.append(_secret("client-tls", connection.client_cert_secret_ref.name, IN_POD.client_certificate))
+    if not work.logs_in:
+        return found
     proof = auth.method.facts.proof
     if proof is Proof.POD_TOKEN:
         found.append(_token("token", auth.audience, auth.file))

@@ -93,6 +93,8 @@ class JobWork(NamedTuple):
     command: tuple[str, ...] = ()
     #: Whether the pod gets a login, and what else it needs to ask the servers.
     asks_server: bool = True
+    #: False if it asks the servers without a login, as a restore that initialises them does.
+    logs_in: bool = True
     #: Only for drills and restores: the Secret with the identities that decrypt backups.
     identity_secret: str = ""
     #: Only for drills.
@@ -226,6 +228,7 @@ def work_of_restore(
         environment=of_restore.to_environment(settings),
         bao=settings.bao,
         login_secret=_secret_of(restore_login(restore, cluster)),
+        logs_in=not settings.initialize,
         targets=tuple(targets),
         identity_secret=restore.spec.identity_secret,
         signing_key=settings.signing_key,

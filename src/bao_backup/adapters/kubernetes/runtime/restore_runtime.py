@@ -127,6 +127,7 @@ class KubernetesRestores:
             created=cached.created,
             leaving=cached.leaving,
             copied=cached.copied or repeats,
+            initialize_pruned=cached.initialize_pruned,
             cluster=cluster,
             cluster_document=read[0],
             cluster_problems=read[1],

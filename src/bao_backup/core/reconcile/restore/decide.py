@@ -55,6 +55,12 @@ _COPIED_MESSAGE = (
     " may have been carried out long ago, and nothing was done; create a new document if the restore is"
     " wanted"
 )
+PRUNED = "FieldPruned"
+_PRUNED_MESSAGE = (
+    "the document was applied with spec.initialize, but the installed CRD lacks that field, and nothing was"
+    " done: without it, the restore could overwrite a cluster that is in use; install this release's CRDs"
+    " (bao-backup crds), and create a new document, or run bao-backup restore --init without --kubernetes"
+)
 _SUSPENDED_MESSAGE = (
     ", not by this manager, and keeps the cluster's lock: delete it, after which nobody knows what the server"
     " took; resumed, it would begin again, and may send the snapshot twice"
@@ -101,13 +107,8 @@ def _is_another(status: RestoreStatus, run: Run) -> bool:
 
 
 def _validate(observed: ObservedRestore, document: OpenBaoRestore, now: datetime) -> RestoreDecision:
-    if _was_changed(observed):
-        return _end(observed, *fail(observed, CHANGED, _CHANGED_MESSAGE, now), *_discard_held(observed.run))
-    if observed.copied and observed.status.phase is RestorePhase.PENDING:
-        return _end(observed, *fail(observed, COPIED, _COPIED_MESSAGE, now))
-    if now >= observed.created + LONGEST_WAIT:
-        message = f"{observed.status.message}; {_EXPIRED_MESSAGE}".removeprefix("; ")
-        return _end(observed, *fail(observed, EXPIRED, message, now), *_discard_held(observed.run))
+    if refusal := _refusal(observed, now):
+        return _end(observed, *fail(observed, *refusal, now), *_discard_held(observed.run))
     status, events = _accept(observed, document, now)
     blocked = restore_preflight(observed, document)
     if blocked is not None:
@@ -131,6 +132,19 @@ def _validate(observed: ObservedRestore, document: OpenBaoRestore, now: datetime
         actions=(*actions, StartRestore(name=run)),
         wake=now + REQUEUE_AFTER_ACTION,
     )
+
+
+def _refusal(observed: ObservedRestore, now: datetime) -> tuple[str, str] | None:
+    """The reason and the message if the restore may do something else than its author wants today."""
+    if _was_changed(observed):
+        return CHANGED, _CHANGED_MESSAGE
+    if observed.copied and observed.status.phase is RestorePhase.PENDING:
+        return COPIED, _COPIED_MESSAGE
+    if observed.initialize_pruned:
+        return PRUNED, _PRUNED_MESSAGE
+    if now >= observed.created + LONGEST_WAIT:
+        return EXPIRED, f"{observed.status.message}; {_EXPIRED_MESSAGE}".removeprefix("; ")
+    return None
 
 
 def _was_changed(observed: ObservedRestore) -> bool:

@@ -29,6 +29,8 @@ class ObservedRestore(Value, frozen=True, kw_only=True):
     leaving: bool = False
     #: Whether it comes from a backup of Kubernetes, which has no status: it may have ended long ago.
     copied: bool = False
+    #: Whether it was applied with `spec.initialize`, and the API server dropped that field.
+    initialize_pruned: bool = False
     #: The observation of its cluster, as for `decide`. None if there is no such cluster.
     cluster: Observed | None = None
     #: The cluster's document, or the parts that this restore needs if others are wrong. None if these are

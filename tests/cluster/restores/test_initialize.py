@@ -1,0 +1,48 @@
+"""`spec.initialize` on a real API server: where its CRD lacks the field, no ordinary restore begins."""
+
+import json
+from copy import deepcopy
+
+import pytest
+from tests.cluster.commands.test_restore import add
+from tests.cluster.crds.server import CRDS, DEFINITIONS
+from tests.cluster.operator.site import RESTORES
+from tests.cluster.restores.site import restore_document, restore_jobs, until_phase
+
+pytestmark = pytest.mark.servers
+
+
+def initializing(site, name):
+    """The document of a restore into empty servers."""
+    document = restore_document(site, name, initialize=True)
+    del document["spec"]["jwtAuthRole"]
+    return document
+
+
+def install_crd_without_the_field(site):
+    """The CRD as former releases had it. The next test's fixture installs ours again."""
+    (crd,) = (deepcopy(crd) for crd in CRDS if crd["spec"]["names"]["kind"] == "OpenBaoRestore")
+    spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    del spec["properties"]["initialize"]
+    rules = spec["x-kubernetes-validations"]
+    rules[:] = [rule for rule in rules if "initialize" not in rule["rule"]]
+    site.plane.replace(DEFINITIONS, crd)
+    dry_run = f"{RESTORES.format(site.namespace)}?dryRun=All"
+    site.until(
+        "the field to be dropped",
+        lambda: "initialize" not in site.plane.create(dry_run, initializing(site, "probe"))["spec"],
+    )
+
+
+def test_a_crd_that_lacks_the_field(site):
+    """The cluster has a role for restores, with which the pruned document could overwrite it."""
+    add(site)
+    install_crd_without_the_field(site)
+    with site.managed():
+        site.plane.kubectl(
+            "apply", "--validate=false", "-f", "-", stdin=json.dumps(initializing(site, "lost"))
+        )
+        status = until_phase(site, "lost", "Failed")
+    assert status["reason"] == "FieldPruned"
+    assert "bao-backup crds" in status["message"]
+    assert restore_jobs(site) == []
