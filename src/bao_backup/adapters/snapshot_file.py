@@ -13,7 +13,7 @@ from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundErr
 from bao_backup.core.storage.objects import Stored
 
 CHUNK = 1 << 20
-_HINT = "name a file with a whole snapshot, as bao-backup download writes it"
+_HINT = "name a file with a whole snapshot, as the download command writes it"
 
 
 class SnapshotFile:

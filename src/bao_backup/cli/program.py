@@ -6,6 +6,7 @@ import io
 import os
 import sys
 from contextlib import nullcontext
+from functools import partial
 from typing import TYPE_CHECKING
 
 import click
@@ -24,7 +25,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import withhold_names
 from bao_backup.pipes import reading_once
 from bao_backup.signals import answering_interrupts
-from bao_backup.terminal.output import bound_paths, discard_output, print_error
+from bao_backup.terminal.output import bound_paths, completing_hints, discard_output, print_error
 
 if TYPE_CHECKING:
     from bao_backup.flows.restore.server import RestoreRetryPolicy
@@ -203,6 +204,19 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
     """
+    with completing_hints(partial(_complete_hints, arguments)):
+        return _call(arguments, restore_retry)
+
+
+def _complete_hints(arguments: list[str], text: str) -> str:
+    if f"{NAME} " not in text:
+        return text
+    from bao_backup.cli.hints import HintCompleter  # most runs print no hint
+
+    return HintCompleter(program, arguments)(text)
+
+
+def _call(arguments: list[str], restore_retry: RestoreRetryPolicy | None) -> int:
     own = arguments[: arguments.index("--")] if "--" in arguments else arguments
     verbose = not {"--verbose", "-v"}.isdisjoint(own) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
     try:

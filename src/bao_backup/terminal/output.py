@@ -6,7 +6,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
@@ -22,6 +22,7 @@ from bao_backup.terminal.table import Layout, format_table
 from bao_backup.terminal.warnings import line_to_print
 
 _COLLECTED: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
+_COMPLETE_HINTS: ContextVar[Callable[[str], str]] = ContextVar("completes the commands in hints", default=str)
 _LOOK_SECONDS = 2.0
 #: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
 _EXTRA = re.compile(r"'/path/to/bao-backup\[([\w,]+)\]'")
@@ -90,11 +91,26 @@ def discard_output() -> None:
     os.close(nowhere)
 
 
+@contextmanager
+def completing_hints(complete: Callable[[str], str]) -> Iterator[None]:
+    """Inside, `complete` adds the missing options to the commands that messages name."""
+    token = _COMPLETE_HINTS.set(complete)
+    try:
+        yield
+    finally:
+        _COMPLETE_HINTS.reset(token)
+
+
+def with_complete_commands(hint: str) -> str:
+    """The hint with commands that work when pasted. Never pass it stored data, which must stay as it is."""
+    return _COMPLETE_HINTS.get()(hint)
+
+
 def print_message(text: str) -> None:
     """Print a message on standard error. Write errors are ignored, so that the work continues."""
     if (line := line_to_print(text)) is not None:
         with suppress(OSError):
-            click.echo(line, err=True)
+            click.echo(with_complete_commands(line), err=True)
 
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:

@@ -26,6 +26,7 @@ from rich.progress import (
 from rich.text import Text
 
 from bao_backup.core.text import size_in_words
+from bao_backup.terminal.output import with_complete_commands
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.terminal.warnings import line_to_print
 
@@ -84,7 +85,7 @@ class TerminalReporter(ScopedReporter):
 
     def report(self, message: str) -> None:
         if (line := line_to_print(message)) is not None:
-            self._progress.console.print(line, markup=False, soft_wrap=True)
+            self._progress.console.print(with_complete_commands(line), markup=False, soft_wrap=True)
 
     def progress(self, size: int, total: int | None = None) -> None:
         now = time.monotonic()

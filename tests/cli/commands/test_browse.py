@@ -43,4 +43,4 @@ def test_our_commands_do_not_mistake_it_for_production(command, monkeypatch, wor
     """A restore into it would be lost, and nobody has the keys of its backup."""
     for name in ("BAO_ADDR", "BAO_BACKUP_BROWSING"):
         monkeypatch.setenv(name, "unix:///nowhere/api.sock")
-    assert "throwaway server of bao-backup browse" in command(*map(str, words), config=None).complaint
+    assert "throwaway server of the browse command" in command(*map(str, words), config=None).complaint

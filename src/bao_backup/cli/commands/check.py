@@ -33,6 +33,7 @@ from bao_backup.terminal.output import (
     print_table,
     quiet_option,
     result_option,
+    with_complete_commands,
 )
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.terminal.warnings import collecting_warnings
@@ -211,4 +212,4 @@ def _rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:
     for line in report.lines:
         yield line.name, line.state, line.words
         if line.remedy:
-            yield "", "", f"-> {line.remedy}"
+            yield "", "", f"-> {with_complete_commands(line.remedy)}"

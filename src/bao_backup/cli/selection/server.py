@@ -107,7 +107,7 @@ def select_connection(options: ServerOptions, environment: Mapping[str, str]) ->
     """
     variables = _Variables(environment)
     if not options.addresses and variables.get("ADDR") == environment.get(BROWSING):
-        why = "in this shell, BAO_ADDR is the throwaway server of bao-backup browse"
+        why = "in this shell, BAO_ADDR is the throwaway server of the browse command"
         raise ConfigurationError("find the server", why, hint="leave the shell with exit, and run this again")
     certificate, key = client_certificate(environment)
     return ConnectionSpec(

@@ -124,7 +124,7 @@ def decode_opened(body: bytes, key: str) -> OpenedBackup:
         opened = decode_json(body, OpenedBackup)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(
-            doing, f"it is not what bao-backup prove writes: {error}", hint=hint
+            doing, f"it is not what the prove command writes: {error}", hint=hint
         ) from None
     if opened.opened != OPENED_VERSION or moved_to(folder_of(key), opened.key) != key:
         raise VerificationError(doing, "it is of another version, or of another backup", hint=hint)

@@ -37,7 +37,7 @@ def left_behind(former: ClusterBackups) -> Unmanaged:
     return Unmanaged(
         f"the same server has {count_in_words(len(former.backups), 'backup')} as {name}{below}, the last of "
         f"{time_in_words(former.backups[0].taken)}: if its document was renamed or moved, no run prunes them",
-        f"they stay readable with --target and --cluster {name}; bao-backup prune with these options deletes "
+        f"they stay readable with --target and --cluster {name}; prune with these options deletes "
         f"old ones, and bao-backup health --retired {name} ends the alarm",
     )
 

@@ -39,7 +39,7 @@ from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt, none_fits
 
 _OF_STORES = "do not restore from it; take another backup, and find out who else writes to the store"
-_OF_FILES = "do not restore from it; use a complete file from bao-backup download or from the server"
+_OF_FILES = "do not restore from it; use a complete file from the download command or from the server"
 
 
 def read_chunks(

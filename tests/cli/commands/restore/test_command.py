@@ -525,3 +525,12 @@ def test_a_jobs_environment_and_options_do_not_go_together(
     answer = site.command("restore", "--latest", "--yes")
     assert (answer.code, "RESTORE_CONFIG is set, and " in answer.complaint) == (1, True)
     assert "--latest" in answer.complaint
+
+
+def test_the_way_back_keeps_the_other_options(site: RestoreWorld) -> None:
+    """It drops only what was about the restored backup, and the confirmation."""
+    options = ("--wait", "7", "--deadline", "9m", "--expect-version", "2.4.4")
+    back = site.command("restore", "--latest", "--yes", *options).out.splitlines()[-1]
+    assert " --wait 7" in back
+    assert " --deadline 9m" in back
+    assert not {"--latest", "--yes", "--expect-version"} & set(back.split())

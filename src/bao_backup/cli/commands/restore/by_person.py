@@ -15,11 +15,10 @@ from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.cli.commands.restore.order import RestoreOrder
 from bao_backup.cli.commands.restore.text import (
     done_in_words,
-    find_out,
     may_be_new_in_words,
     proposal_in_words,
-    way_back,
 )
+from bao_backup.cli.commands.restore.way_back import find_out, way_back
 from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import (

@@ -1,0 +1,148 @@
+"""Completes the commands that hints name with the options of the command that ran.
+
+The lower layers write "run bao-backup accept NAME", since they do not know how the cluster was selected.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import click
+
+from bao_backup.cli.printed_commands import PROGRAM, CommandLine, format_words, options_by_name
+from bao_backup.core.errors.configuration import ConfigurationError
+
+_MENTION = re.compile(rf"(?<![\w/`-]){PROGRAM}(?= [a-z])")
+#: The next word, without the punctuation of the sentence around it.
+_NEXT_WORD = re.compile(r" ((?:'[^']*'|[^\s,;()'])*(?:'[^']*'|[^\s,;()'.:]))")
+#: An argument in a hint is a placeholder or a backup's name. Any other word belongs to the sentence.
+_ARGUMENT = re.compile(r"[A-Z]{3,}|\S+\.snap(\.age)?")
+
+_DOCUMENT = frozenset({"config", "secrets", "target_name"})
+_URL = frozenset({"target", "credentials"})
+_MANAGER = frozenset({"kubernetes", "kubeconfig", "kube_context", "state"})
+#: The parameters that say where a cluster's backups are. A hint that has one is complete.
+_LOCATIONS = frozenset({"config", "target"}) | _MANAGER
+#: The parameters that select the cluster, and open its backups.
+_SELECTION = frozenset({"cluster", "trusted_keys"})
+_KEYS = frozenset(
+    {"identity_files", "unseal_keys", "namespace_keys", "static_key", "kms", "kms_endpoint"}
+    | {"transit", "transit_token", "transit_ca"}
+)
+#: The options of these commands do not select one cluster's backups.
+_WITHOUT_SELECTION = frozenset({"init", "serve", "operator"})
+
+
+class _Mention(NamedTuple):
+    """A command that a text names."""
+
+    path: tuple[str, ...]
+    command: click.Command
+    #: The parameters of the options that the text has.
+    parameters: frozenset[str]
+    #: Where the command ends in the text.
+    end: int
+
+
+class HintCompleter:
+    """Adds the options of one command line to the commands in a text, so that they work when pasted."""
+
+    def __init__(self, program: click.Group, arguments: Sequence[str]) -> None:
+        self._program = program
+        self._arguments = arguments
+
+    def __call__(self, text: str) -> str:
+        """The text with complete commands. A command that names its own location stays as it is."""
+        for match in reversed(list(_MENTION.finditer(text))):
+            mention = self._read_mention(text, match.end())
+            if mention is not None and (options := self._options_for(mention, text)):
+                text = f"{text[: mention.end]} {format_words(options)}{text[mention.end :]}"
+        return text
+
+    def _find_command(self, words: Sequence[str]) -> tuple[tuple[str, ...], click.Command]:
+        """The command that the first words name, with these words."""
+        command: click.Command = self._program
+        path: tuple[str, ...] = ()
+        for word in words:
+            if not isinstance(command, click.Group):
+                break
+            try:
+                below = command.get_command(click.Context(command), word)
+            except ConfigurationError:
+                break  # its extra is not installed, which the command itself will say
+            if below is None:
+                break
+            command, path = below, (*path, word)
+        return path, command
+
+    def _read_mention(self, text: str, start: int) -> _Mention | None:
+        """The command that follows the program's name. None if the sentence is about the program itself."""
+        matches: list[re.Match[str]] = []
+        while match := _NEXT_WORD.match(text, matches[-1].end() if matches else start):
+            matches.append(match)
+        words = [match[1] for match in matches]
+        path, command = self._find_command(words)
+        if isinstance(command, click.Group):
+            return None
+        options, choices = options_by_name(command), _choices_of_arguments(command)
+        parameters: set[str] = set()
+        length = len(path)
+        while length < len(words):
+            word = words[length]
+            if option := options.get(word):
+                parameters.add(option.name or "")
+                length += 1 if option.is_flag else 2
+            elif word in choices or _ARGUMENT.fullmatch(word):
+                length += 1
+            else:
+                break
+        end = matches[min(length, len(words)) - 1].end()
+        return _Mention(path, command, frozenset(parameters), end)
+
+    def _options_for(self, mention: _Mention, text: str) -> list[str]:
+        path, command = self._find_command(self._arguments)
+        if not path or path[0] in _WITHOUT_SELECTION or mention.parameters & _LOCATIONS:
+            return []
+        ran = CommandLine.parse(self._arguments[len(path) :], command)
+        if mention.path == path and text.startswith(" again", mention.end):
+            return ran.words
+        if mention.path[0] in {"init", "restore"}:
+            return []  # init writes a new document, and a restore prints its commands in full
+        accepted = {option.name or "" for option in options_by_name(mention.command).values()}
+        carried = _carried_parameters(path, mention) & accepted
+        if "config" in accepted and _needs_document(ran, carried):
+            return ["--config", "FILE", *ran.options(carried & _SELECTION)]
+        return ran.options(carried)
+
+
+def _carried_parameters(ran: tuple[str, ...], mention: _Mention) -> frozenset[str]:
+    """The parameters that mean the same in the command that ran and in the one that the hint names."""
+    carried = _DOCUMENT | _URL | _MANAGER | _SELECTION | _KEYS
+    if mention.path == ("copy",):
+        # Only a document names the other targets, and with an identity a copy may be written decrypted.
+        carried -= _URL | _KEYS | {"target_name"}
+    if ran == ("copy",):
+        # Its options select the source, and its hints may be about the destination.
+        carried -= {"target_name"}
+    if "target_name" in mention.parameters:
+        carried -= _URL
+    if "all_clusters" in mention.parameters:
+        carried -= {"cluster"}
+    return carried - mention.parameters
+
+
+def _needs_document(ran: CommandLine, carried: frozenset[str]) -> bool:
+    """Whether the command ran in a mode, such as --kubernetes, that the hinted command does not have."""
+    typed = ran.parameters & _LOCATIONS
+    if not typed or typed & carried - {"state"}:
+        return False
+    return not any(os.environ.get(name) for name in ("BAO_BACKUP_CONFIG", "BAO_BACKUP_TARGET"))
+
+
+def _choices_of_arguments(command: click.Command) -> set[str]:
+    arguments = (parameter for parameter in command.params if isinstance(parameter, click.Argument))
+    choices = (argument.type for argument in arguments if isinstance(argument.type, click.Choice))
+    return {str(word) for choice in choices for word in choice.choices}

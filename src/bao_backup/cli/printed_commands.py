@@ -1,0 +1,148 @@
+"""The command line that ran, as the source of every command that is printed for people to paste."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import click
+
+from bao_backup.cli.invocation import Invocation
+from bao_backup.file_names import PLACEHOLDER, ends_with_command, may_be_secret
+
+PROGRAM = "bao-backup"
+#: The URLs of receivers are secrets, so these parameters are never repeated.
+_SECRET_PARAMETERS = frozenset({"notify", "ping"})
+#: Parameters that name a file or a folder which the command creates.
+_CREATED = frozenset({"file", "result", "state"})
+
+
+class Part(NamedTuple):
+    """An option with its value, or a word that is no option."""
+
+    #: The name of the option's parameter. Empty for command names and arguments.
+    parameter: str
+    words: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class CommandLine:
+    """A command line without the program's name, with placeholders for its secrets."""
+
+    parts: tuple[Part, ...] = ()
+
+    @classmethod
+    def parse(cls, arguments: Sequence[str], command: click.Command) -> CommandLine:
+        """Split the arguments by the options of `command`."""
+        return cls(tuple(_parse_parts(arguments, command)))
+
+    @classmethod
+    def current(cls) -> CommandLine:
+        """The line of the command that runs. Empty outside of a command."""
+        context = click.get_current_context(silent=True)
+        invocation = context.find_object(Invocation) if context else None
+        if context is None or invocation is None:
+            return cls()
+        return cls.parse(invocation.arguments, context.command)
+
+    @property
+    def parameters(self) -> set[str]:
+        """The parameters of the options that were typed."""
+        return {part.parameter for part in self.parts if part.parameter}
+
+    @property
+    def words(self) -> list[str]:
+        """All words, in their order."""
+        return [word for part in self.parts for word in part.words]
+
+    def options(self, parameters: Collection[str]) -> list[str]:
+        """The words of the options with these parameters."""
+        return [word for part in self.parts if part.parameter in parameters for word in part.words]
+
+    def without(self, *parameters: str) -> CommandLine:
+        """The line without these options."""
+        return CommandLine(tuple(part for part in self.parts if part.parameter not in parameters))
+
+    def with_options(self, *options: str) -> list[str]:
+        """The words with further options, which must stand before a `--`."""
+        words = self.words
+        end = _end_of_options(words)
+        return [*words[:end], *options, *words[end:]]
+
+
+def format_command(words: Sequence[str]) -> str:
+    """The shell command that runs this program with these words."""
+    return f"{PROGRAM} {format_words(words)}".rstrip()
+
+
+def format_words(words: Sequence[str]) -> str:
+    """Quote words for a shell. A pipe ends with the command that got it, so it becomes a placeholder."""
+    end = _end_of_options(words)
+    return shlex.join([*map(_without_pipe, words[:end]), *words[end:]])
+
+
+def has_pipe(words: Sequence[str]) -> bool:
+    """Whether `format_words` puts a placeholder in the place of a pipe."""
+    return format_words(words) != shlex.join(words)
+
+
+def options_by_name(command: click.Command) -> dict[str, click.Option]:
+    """The options of a command, by each of their spellings."""
+    options = (parameter for parameter in command.params if isinstance(parameter, click.Option))
+    return {name: option for option in options for name in (*option.opts, *option.secondary_opts)}
+
+
+def _end_of_options(words: Sequence[str]) -> int:
+    return words.index("--") if "--" in words else len(words)
+
+
+def _without_pipe(word: str) -> str:
+    """The word may be NAMESPACE=FILE."""
+    before, equals, file = word.rpartition("=")
+    return f"{before}{equals}{PLACEHOLDER}" if ends_with_command(file) else word
+
+
+def _parse_parts(arguments: Sequence[str], command: click.Command) -> Iterator[Part]:
+    options = options_by_name(command)
+    words = iter(arguments)
+    for word in words:
+        if word == "--":
+            yield Part("", (word, *words))
+            return
+        name, value = _split_option(word, options)
+        option = options.get(name)
+        if option is None:
+            yield Part("", (word,))
+        elif option.is_flag:
+            yield Part(option.name or "", (word,))
+        else:
+            value = next(words, "") if value is None else value
+            if option.name not in _SECRET_PARAMETERS:
+                yield Part(option.name or "", (name, _without_secret(option, value)))
+
+
+def _split_option(word: str, options: dict[str, click.Option]) -> tuple[str, str | None]:
+    """The name and the attached value of `--name=value` or `-nvalue`. None if no value is attached."""
+    if word.startswith("--"):
+        name, equals, value = word.partition("=")
+        return name, value if equals else None
+    short = options.get(word[:2])
+    if short is not None and not short.is_flag and word[2:]:
+        return word[:2], word[2:]
+    return word, None
+
+
+def _without_secret(option: click.Option, value: str) -> str:
+    """The value, or a placeholder: people give a key where its file is expected, or a password in a URL."""
+    metavar = option.metavar or ""
+    if "://" in value and "@" in value:
+        return "URL"
+    if option.name == "config" and value == "-":
+        return "FILE"  # standard input is read by now
+    if option.name in _CREATED or not (isinstance(option.type, click.Path) or "FILE" in metavar):
+        return value
+    path = value.partition("=")[2] if "=" in metavar else value
+    is_public_key = option.name == "recipients" and value.startswith("age1")
+    return value if path == "-" or is_public_key or not may_be_secret(path) else "FILE"

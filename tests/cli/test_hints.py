@@ -1,0 +1,144 @@
+"""The commands that hints name get the options of the command that ran, and work when pasted."""
+
+import ast
+import re
+import shlex
+from pathlib import Path
+
+import click
+import pytest
+
+import bao_backup
+from bao_backup.cli.hints import HintCompleter
+from bao_backup.cli.program import program
+
+NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
+DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credentials ./keys"
+
+
+@pytest.mark.parametrize(
+    ("ran", "hint", "expected"),
+    [
+        (
+            f"backup {DOCUMENT} -q",
+            f"run bao-backup accept {NAME}.",
+            f"run bao-backup accept {NAME} {DOCUMENT}.",
+        ),
+        (f"show latest {URL}", "bao-backup list shows them", f"bao-backup list {URL} shows them"),
+        ("show -ca.yaml x", "(bao-backup list)", "(bao-backup list -c a.yaml)"),
+        (
+            "show '--target=s3://b?region=r' x",
+            "bao-backup list",
+            "bao-backup list --target 's3://b?region=r'",
+        ),
+        ("show --config - x", "bao-backup list", "bao-backup list --config FILE"),
+        ("show --config /dev/fd/63 x", "bao-backup list", "bao-backup list --config FILE"),
+        ("show --target s3://me:password@b x", "bao-backup list", "bao-backup list --target URL"),
+        (
+            f"list {DOCUMENT}",
+            "bao-backup policy store --for prune prints them; then bao-backup verify --all",
+            (
+                f"bao-backup policy store --for prune {DOCUMENT} prints them; "
+                f"then bao-backup verify --all {DOCUMENT}"
+            ),
+        ),
+        (
+            f"list {DOCUMENT}",
+            "bao-backup list --all-clusters",
+            "bao-backup list --all-clusters --config a.yaml",
+        ),
+        (
+            "secrets get latest kv/a -c a.yaml --unseal-keys - --field f",
+            "bao-backup secrets list or bao-backup list",
+            "bao-backup secrets list -c a.yaml --unseal-keys - or bao-backup list -c a.yaml",
+        ),
+        # The same command keeps the options that limit what it deletes.
+        (
+            f"prune {DOCUMENT} --min-keep 50",
+            "run bao-backup prune again",
+            f"run bao-backup prune {DOCUMENT} --min-keep 50 again",
+        ),
+        # An option that means something else there stays out.
+        (
+            "verify -c a.yaml --target-name far --identity ./key.txt",
+            "bao-backup copy repairs it, or bao-backup discard KEY",
+            (
+                "bao-backup copy -c a.yaml repairs it, or "
+                "bao-backup discard KEY -c a.yaml --target-name far --identity ./key.txt"
+            ),
+        ),
+        ("copy -c a.yaml --target-name far", "bao-backup list", "bao-backup list -c a.yaml"),
+        # Modes that the other command has, and has not.
+        ("trigger a --context prod", "bao-backup status", "bao-backup status --context prod"),
+        ("trigger a --state s", "bao-backup status", "bao-backup status --state s"),
+        (
+            "restore --kubernetes --cluster x/y --latest",
+            "bao-backup list --class pre-restore shows it",
+            "bao-backup list --class pre-restore --config FILE --cluster x/y shows it",
+        ),
+        (f"check {URL}", "bao-backup policy store", "bao-backup policy store --config FILE"),
+    ],
+)
+def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
+    """They follow the command's last word, whatever the sentence goes on with."""
+    assert HintCompleter(program, shlex.split(ran))(hint) == expected
+
+
+@pytest.mark.parametrize(
+    ("ran", "text"),
+    [
+        (f"list {DOCUMENT}", "use the bao-backup that wrote it"),
+        (f"list {DOCUMENT}", "run: bao-backup verify --target 's3://other?a=b' latest"),
+        (f"list {DOCUMENT}", "write a first document: bao-backup init"),
+        (f"list {DOCUMENT}", "kubectl logs deployment/bao-backup check"),
+        (f"init {URL}", "bao-backup check shows it"),
+        ("serve --config /etc/many", "bao-backup list"),
+        ("backup", "bao-backup list"),
+        ("--help", "bao-backup list"),
+    ],
+)
+def test_other_texts_stay(ran, text):
+    """No command is named, it is complete already, or the command that ran selected no cluster."""
+    assert HintCompleter(program, shlex.split(ran))(text) == text
+
+
+def hints_of_the_source():
+    """Every string in the source, docstrings aside, that has the program's name before another word."""
+    for file in Path(bao_backup.__file__).parent.rglob("*.py"):
+        text = file.read_text("utf-8")
+        if "bao-backup " not in text:
+            continue
+        nodes = list(ast.walk(ast.parse(text)))
+        docstrings = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+        for node in nodes:
+            if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in docstrings:
+                yield from (line for line in node.value.splitlines() if "bao-backup " in line)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("selection", [DOCUMENT, URL, "--kubernetes --context prod --cluster x/y"])
+def test_every_hint_gets_only_options_that_its_command_has(selection):
+    """The hints are found in the source."""
+    complete = HintCompleter(program, ["restore", *shlex.split(selection)])
+    completed = 0
+    for hint in set(hints_of_the_source()):
+        mentions = zip(hint.split("bao-backup "), complete(hint).split("bao-backup "), strict=True)
+        for before, after in mentions:
+            added = set(re.findall(r"--[a-z-]+", after)) - set(re.findall(r"--[a-z-]+", before))
+            if added:
+                command, words = program, iter(re.findall(r"[a-z-]+", after))
+                while isinstance(command, click.Group):
+                    command = command.get_command(click.Context(command), next(words))
+                assert added <= {name for option in command.params for name in option.opts}, hint
+                completed += 1
+    assert completed > 80
+
+
+def test_the_hint_of_an_error_works_when_pasted(command, world):
+    """Through the whole program, with nothing added."""
+    key = world.add(0)
+    refusal = command("show", "0badbad0").complaint
+    pasted = re.search(r"bao-backup (list .*) shows the", refusal)[1]
+    listing = command(*shlex.split(pasted), config=None)
+    assert listing.code == 0
+    assert key.rpartition("/")[2] in listing.out
