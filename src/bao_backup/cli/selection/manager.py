@@ -50,6 +50,15 @@ class ManagerSelection(NamedTuple):
     kubeconfig: str
     context: str
 
+    @property
+    def helm_options(self) -> tuple[str, ...]:
+        """The options with which Helm reaches the same API server."""
+        given = {
+            "--kubeconfig": self.kubeconfig and str(Path(self.kubeconfig).absolute()),
+            "--kube-context": self.context,
+        }
+        return tuple(word for option, value in given.items() if value for word in (option, value))
+
 
 def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that select an API server. Without them, the command gets None."""

@@ -10,6 +10,10 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.check.identities import drill_without_identity
 from bao_backup.core.check.report import CheckLine, failed, passed, skipped, warned
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError
+from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.fleet import Fleet
+from bao_backup.core.health.installation import ROLE_MISSING
 from bao_backup.core.reconcile.backup.document_status import CONDITION
 from bao_backup.core.reconcile.backup.observed import Observed
 from bao_backup.core.reconcile.backup.preflight import describe_problems, preflight
@@ -78,6 +82,28 @@ def judge_operators(running: Sequence[str]) -> CheckLine:
         return passed("operator", "no Deployment of the OpenBao operator has replicas")
     remedy = f"a cluster that both manage is backed up twice: see {_PAGE}"
     return warned("operator", f"the OpenBao operator runs: {', '.join(running)}", remedy)
+
+
+def judge_manager(fleet: Fleet) -> Iterator[CheckLine]:
+    """Whether a manager works for the clusters. Its absence only warns: this check precedes an install."""
+    for finding in fleet.findings:
+        if finding.reason == ROLE_MISSING:
+            yield failed("manager", missing_role_error("use the manager", finding))
+        else:
+            yield warned("manager", f"{finding.code}: {finding.message}", finding.remedy)
+    for doubt in dict.fromkeys(doubt for _, doubt in fleet.unchecked):
+        yield skipped("manager", f"not checked: {doubt}")
+    if fleet.findings or fleet.unchecked:
+        return
+    if fleet.clusters:
+        yield passed("manager", "a manager runs for each cluster")
+    else:
+        yield skipped("manager", "not checked: there is no cluster to manage")
+
+
+def missing_role_error(doing: str, finding: Finding) -> KubernetesDeniedError:
+    """The error for a finding with the reason `ROLE_MISSING`."""
+    return KubernetesDeniedError(doing, finding.message, hint=finding.remedy)
 
 
 def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlist) -> Iterator[CheckLine]:

@@ -59,6 +59,8 @@ class Fleet(NamedTuple):
     deliveries: tuple[Delivery, ...] = ()
     #: NAMESPACE/NAME of a cluster, and what its receivers are told once.
     told_once: tuple[tuple[str, Finding], ...] = ()
+    #: NAMESPACE/NAME of a cluster, and what a command could not find out about its manager.
+    unchecked: tuple[tuple[str, str], ...] = ()
 
     @property
     def worst(self) -> Severity | None:

@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.kubernetes import KubernetesDeniedError
 from bao_backup.core.health.deadlines import schedule_of
 from bao_backup.core.health.finding import Code, Finding, found
 from bao_backup.core.health.fleet import ClusterHealth
@@ -18,6 +19,12 @@ HANDOVER = timedelta(seconds=10)
 REACTION = timedelta(minutes=10)
 #: How a complaint of the embedded manager begins if it has no document at all.
 NO_DOCUMENTS = "there is no OpenBaoCluster document"
+#: For whoever does not know the name of the release.
+ROLE_REMEDY = (
+    "if the namespace was deleted and created again, restore the chart's Role: run"
+    " helm upgrade --reuse-values for the release, which an administrator's"
+    " `bao-backup check --kubernetes` prints in full"
+)
 
 
 class SeenLease(NamedTuple):
@@ -101,7 +108,8 @@ def listing_findings(errors: Sequence[BaoBackupError], since: datetime) -> tuple
     if not errors:
         return ()
     message, causes = "; ".join(f"{each.doing}: {each.why}" for each in errors), [e.doing for e in errors]
-    return (found(Code.DOCUMENTS_UNREADABLE, since, message, remedy=errors[0].hint, causes=causes),)
+    remedy = errors[0].hint + (f"; {ROLE_REMEDY}" if isinstance(errors[0], KubernetesDeniedError) else "")
+    return (found(Code.DOCUMENTS_UNREADABLE, since, message, remedy=remedy, causes=causes),)
 
 
 def file_findings(complaints: Sequence[str], since: datetime) -> tuple[Finding, ...]:

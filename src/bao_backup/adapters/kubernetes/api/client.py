@@ -60,6 +60,8 @@ EVENTS = ("v1", "events")
 SERVICE_ACCOUNTS = ("v1", "serviceaccounts")
 NETWORK_POLICIES = ("networking.k8s.io/v1", "networkpolicies")
 LEASES = ("coordination.k8s.io/v1", "leases")
+DEPLOYMENTS = ("apps/v1", "deployments")
+DEFINITIONS = ("apiextensions.k8s.io/v1", "customresourcedefinitions")
 
 Kind = tuple[str, str]
 

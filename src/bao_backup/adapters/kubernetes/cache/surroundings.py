@@ -9,6 +9,8 @@ from collections.abc import Iterable, Iterator
 
 from bao_backup.adapters.kubernetes.api.client import (
     CLUSTER_KINDS,
+    DEFINITIONS,
+    DEPLOYMENTS,
     JOBS,
     LEASES,
     NETWORK_POLICIES,
@@ -23,8 +25,6 @@ from bao_backup.adapters.kubernetes.crds.crds import crds
 from bao_backup.adapters.kubernetes.crds.schema import KEPT
 from bao_backup.core.check.installation import Definition, ForeignPolicy
 
-_DEFINITIONS = ("apiextensions.k8s.io/v1", "customresourcedefinitions")
-_DEPLOYMENTS = ("apps/v1", "deployments")
 _ADMISSION = "admissionregistration.k8s.io/v1"
 _POLICIES = (_ADMISSION, "validatingadmissionpolicies")
 _BINDINGS = (_ADMISSION, "validatingadmissionpolicybindings")
@@ -38,7 +38,7 @@ _WRITTEN = (*CLUSTER_KINDS, *RESTORE_KINDS, JOBS, SERVICE_ACCOUNTS, NETWORK_POLI
 async def read_definition(api: KubernetesApi, kind: Kind) -> Definition:
     """The CRD of a kind that is served."""
     (group, _, version), plural = kind[0].partition("/"), kind[1]
-    installed = await api.get(_DEFINITIONS, "", f"{plural}.{group}")
+    installed = await api.get(DEFINITIONS, "", f"{plural}.{group}")
     dropped = _dropped(_spec_of(crds()[plural], version), _spec_of(installed, version), "spec")
     return Definition(name=f"{plural}.{group}", dropped=tuple(dropped))
 
@@ -101,6 +101,6 @@ async def running_operators(api: KubernetesApi) -> list[str]:
     """The Deployments of the OpenBao operator that have replicas, as "NAMESPACE/NAME"."""
     return [
         f"{each['metadata']['namespace']}/{each['metadata']['name']}"
-        async for each in api.list(_DEPLOYMENTS, labelSelector=_CONTROLLERS)
+        async for each in api.list(DEPLOYMENTS, labelSelector=_CONTROLLERS)
         if each["spec"].get("replicas", 1)
     ]

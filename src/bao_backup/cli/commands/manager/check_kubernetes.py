@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import suppress
+from datetime import UTC, datetime
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import DEFAULT_AUDIENCE
@@ -19,6 +20,7 @@ from bao_backup.adapters.kubernetes.cache.surroundings import (
     read_definition,
     running_operators,
 )
+from bao_backup.adapters.kubernetes.runtime.outside import read_fleet, read_manager_of
 from bao_backup.cli.commands.manager.on_kubernetes import with_api
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.core.admission.allowlist import Allowlist
@@ -55,7 +57,7 @@ def check(manager: ManagerSelection, cluster: str | None) -> CheckReport:
                 lines.append(
                     not_permitted(what, f"{served}{error.why}", "ask with an administrator's kubeconfig")
                 )
-        return lines + await _documents(api, namespace, name)
+        return lines + await _manager(api, manager, namespace, name) + await _documents(api, namespace, name)
 
     lines = tuple(with_api(manager, ask))
     return CheckReport(namespace=namespace, name=name, lines=lines)
@@ -74,6 +76,21 @@ async def _policies(api: KubernetesApi) -> AsyncIterator[CheckLine]:
 
 async def _operators(api: KubernetesApi) -> AsyncIterator[CheckLine]:
     yield installation.judge_operators(await running_operators(api))
+
+
+async def _manager(
+    api: KubernetesApi, manager: ManagerSelection, namespace: str, name: str
+) -> list[CheckLine]:
+    now, options = datetime.now(UTC), manager.helm_options
+    try:
+        if name:
+            with suppress(KubernetesMissingError):  # a document is lost with its namespace, as the Role is
+                fleet = await read_manager_of(api, await find_cluster(api, namespace, name), now, options)
+                return list(installation.judge_manager(fleet))
+        fleet = await read_fleet(api, (namespace,) if namespace else (), now, options)
+    except (KubernetesDeniedError, KubernetesMissingError) as error:
+        return [skipped("manager", f"not checked: {error.why}")]
+    return list(installation.judge_manager(fleet))
 
 
 async def _documents(api: KubernetesApi, namespace: str, name: str) -> list[CheckLine]:

@@ -45,7 +45,9 @@ def kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) 
     """The health of the operators, and of the clusters in these namespaces, or in all."""
     there = load("bao_backup.cli.commands.manager.on_kubernetes")
     outside = load("bao_backup.adapters.kubernetes.runtime.outside")
-    fleet: Fleet = there.with_api(manager, lambda api: outside.read_fleet(api, namespaces, datetime.now(UTC)))
+    fleet: Fleet = there.with_api(
+        manager, lambda api: outside.read_fleet(api, namespaces, datetime.now(UTC), manager.helm_options)
+    )
     return fleet
 
 

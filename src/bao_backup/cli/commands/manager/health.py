@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from enum import IntEnum
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 from click.core import ParameterSource
@@ -70,6 +70,15 @@ class _Cluster(Value, frozen=True, kw_only=True, omit_defaults=False):
     name: str
     last_backup_time: datetime | None
     findings: tuple[Finding, ...]
+
+
+class _Response(NamedTuple):
+    """What the manager or the targets say."""
+
+    of_manager: tuple[Finding, ...]
+    clusters: list[_Cluster]
+    #: What could not be found out about the manager. Empty: nothing.
+    unchecked: str = ""
 
 
 class _Plugin(click.Command):
@@ -146,7 +155,7 @@ def health_command(
     now = datetime.now(UTC)
     try:
         ask = partial(_ask, max_age, retired, state, manager, namespaces, source, now, timeout=timeout)
-        of_manager, clusters = within(timeout, ask)
+        of_manager, clusters, unchecked = within(timeout, ask)
     except TimeoutError as error:
         whom = "the manager" if _asks_manager(max_age, source) else "the target"
         hint = f"check that {whom} answers, or raise --timeout"
@@ -158,6 +167,9 @@ def health_command(
         hint = "check --cluster, --namespace and --retired, and that the documents exist"
         raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
     words = _describe_findings(named) if named else _describe_healthy(clusters, now)
+    if unchecked:
+        words = f"{words}; not checked: {unchecked}"
+        verdict = Verdict.UNKNOWN if verdict is Verdict.OK else verdict
     return _answer(output, verdict, words, of_manager, clusters)
 
 
@@ -176,9 +188,9 @@ def _ask(
     now: datetime,
     *,
     timeout: float,
-) -> tuple[tuple[Finding, ...], list[_Cluster]]:
-    """The findings of the manager itself, and the clusters."""
-    of_manager = tuple[Finding, ...]()
+) -> _Response:
+    """Ask the manager, or the targets."""
+    of_manager, unchecked = tuple[Finding, ...](), ""
     if not _asks_manager(max_age, source):
         option = "--config" if max_age is None else "--max-age"
         _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), f"{option} asks no manager")
@@ -208,7 +220,9 @@ def _ask(
             for each in fleet.clusters
             if _is_asked(each.place, source, namespaces)
         ]
-    return of_manager, clusters
+        doubts = (doubt for place, doubt in fleet.unchecked if _is_asked(place, source, namespaces))
+        unchecked = next(doubts, "")
+    return _Response(of_manager, clusters, unchecked)
 
 
 def _in_context(source: ClusterSelection, manager: ManagerSelection, fleet: Fleet) -> ClusterSelection:

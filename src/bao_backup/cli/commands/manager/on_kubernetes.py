@@ -22,9 +22,11 @@ from bao_backup.adapters.kubernetes.cache.reading import (
     list_restores,
 )
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
+from bao_backup.adapters.kubernetes.runtime.outside import read_manager_of
 from bao_backup.adapters.local.events import EventRow
 from bao_backup.cli.commands.manager.requested import RequestPrinter
 from bao_backup.cli.selection.manager import ManagerSelection
+from bao_backup.core.check.installation import missing_role_error
 from bao_backup.core.documents.status import Attempt
 from bao_backup.core.errors import storage as storage_errors  # noqa: F401 - once loaded, they are among the subclasses below
 from bao_backup.core.errors.base import error_type_of
@@ -35,6 +37,8 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesUnreachableError,
 )
+from bao_backup.core.health.installation import ROLE_MISSING
+from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.request import (
     WITH_GATE,
@@ -48,6 +52,8 @@ from bao_backup.terminal.output import print_message
 T = TypeVar("T")
 
 WAIT_STEP = 1.0
+#: A manager that works reacts to a request within so many seconds.
+UNSEEN_SECONDS = 10.0
 #: Seconds between the heartbeats of a gate, and for its last writes.
 HEARTBEAT_EVERY, GOODBYE_SECONDS = 2.0, 5.0
 
@@ -90,6 +96,31 @@ def events(manager: ManagerSelection, known: CachedCluster, most: int) -> list[E
     return with_api(manager, ask)
 
 
+def require_manager(manager: ManagerSelection, cluster: CachedCluster, doing: str) -> None:
+    """Raise if the cluster's manager lacks its Role, and warn of its other findings.
+
+    A manager that is down comes back by itself. Without its Role, it would start the work whenever
+    somebody restores that, which may be hours later.
+    """
+    now = datetime.now(UTC)
+    fleet = with_api(manager, lambda api: read_manager_of(api, cluster, now, manager.helm_options))
+    for finding in fleet.findings:
+        if finding.reason == ROLE_MISSING:
+            raise missing_role_error(doing, finding)
+        print_message(f"warning: {finding.code}: {finding.message}; {finding.remedy}")
+    if not cluster.read_status().observed_generation:
+        for _, doubt in fleet.unchecked:
+            print_message(f"not checked: {doubt}")
+
+
+async def _why_not_started(api: KubernetesApi, cluster: CachedCluster, helm_options: Sequence[str]) -> str:
+    """What is known about a manager that does not react, with the remedy."""
+    fleet = await read_manager_of(api, cluster, datetime.now(UTC), helm_options)
+    known = [f"{finding.message}; {finding.remedy}" for finding in fleet.findings]
+    known += [f"not checked: {doubt}" for _, doubt in fleet.unchecked]
+    return known[0] if known else f"a manager runs: read its log; {ROLE_REMEDY}"
+
+
 def trigger(
     manager: ManagerSelection, cluster: str, printer: RequestPrinter, *, timeout: float | None
 ) -> int:
@@ -100,7 +131,7 @@ def trigger(
 
     async def ask(api: KubernetesApi) -> int:
         try:
-            request = _Request(api, await find_named(api, cluster, print_message), printer)
+            request = _Request(api, await find_named(api, cluster, print_message), printer, manager)
         except KubernetesMissingError as error:
             hint = "kubectl get baoc -A lists all clusters"
             raise ConfigurationError(f"trigger {cluster}", "the cluster does not exist", hint=hint) from error
@@ -113,13 +144,19 @@ def trigger(
 class _Request:
     """A request for a backup of this cluster. A gate keeps its request alive by a heartbeat."""
 
-    def __init__(self, api: KubernetesApi, cluster: CachedCluster, printer: RequestPrinter) -> None:
+    def __init__(
+        self, api: KubernetesApi, cluster: CachedCluster, printer: RequestPrinter, manager: ManagerSelection
+    ) -> None:
+        self._manager = manager
         self._api = api
         self._cluster = cluster
         self._printer = printer
         self._value = ""
         self._run: Attempt | None = None
         self._why = ""
+        self._requested_at = time.monotonic()
+        #: Why no manager reacts. Empty until that was looked up.
+        self._unseen = ""
 
     async def make(self, then: str) -> None:
         """Write a new request."""
@@ -164,12 +201,19 @@ class _Request:
         if state is RequestState.LOST:
             await self.make(f"other requests or runs have taken the place of {request}")
         elif run is None:
-            self._why = self._why or "no manager has started it: check that a manager runs"
+            self._why = self._why or f"no manager has started it: {await self._why_unseen()}"
             printer.waiting(request, waiting)
         elif printer.is_gate:
             self._why = await describe_run(self._api, known.namespace, run.name)
             printer.running(request, run.name, self._why)
         return None
+
+    async def _why_unseen(self) -> str:
+        """Look up and print, once, why no manager reacts."""
+        if not self._unseen and time.monotonic() - self._requested_at > UNSEEN_SECONDS:
+            self._unseen = await _why_not_started(self._api, self._cluster, self._manager.helm_options)
+            print_message(f"no manager has started {self._value} yet: {self._unseen}")
+        return self._unseen or "check that a manager runs"
 
     async def _beat(self) -> None:
         for number in count():

@@ -76,6 +76,10 @@ class _Report(NamedTuple):
         """The findings of each cluster that has a document, by namespace and name."""
         return {(each.namespace, each.name): each.findings for each in self.fleet.clusters}
 
+    def unchecked(self) -> list[str]:
+        """What is unknown about the managers, each thing once."""
+        return list(dict.fromkeys(doubt for _, doubt in self.fleet.unchecked))
+
 
 @click.command("status", epilog=EPILOG)
 @state_option()
@@ -128,11 +132,12 @@ def _substance(report: _Report) -> object:
     """What a report says, without the times that only tell when somebody looked."""
     findings = (("", report.fleet.findings), *report.findings().items())
     told = [(whose, each.code, each.severity, each.message) for whose, some in findings for each in some]
-    return report.clusters, report.restores, told
+    return report.clusters, report.restores, told, report.fleet.unchecked
 
 
 def _print_json(report: _Report) -> None:
-    about = {"restores": report.restores} if report.running is None else {"managerRuns": report.running}
+    on_kubernetes = {"restores": report.restores, "notChecked": report.unchecked()}
+    about = on_kubernetes if report.running is None else {"managerRuns": report.running}
     findings = report.findings()
     clusters = [_as_json(each, findings.get(each[:2], ())) for each in report.clusters]
     print_json(
@@ -168,6 +173,8 @@ def _print_tables(report: _Report) -> None:
         (each.code, each.remedy) for some in findings.values() for each in some
     ):
         click.echo(f"-> {code}: {remedy}")
+    for doubt in report.unchecked():
+        click.echo(f"not checked: {doubt}")
     for finding in report.fleet.findings:
         click.echo(f"! {finding.code}: {finding.message}; {finding.remedy}", err=True)
 

@@ -14,7 +14,7 @@ from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, Kind, Kube
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.reading import find_named
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, with_api
+from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
 from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.command_line import on_command_line
@@ -29,6 +29,7 @@ from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
 from bao_backup.core.errors.restore import RestoreUnknownError
+from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED
 from bao_backup.core.resolve.restore_job import restore_problems
 from bao_backup.core.restore.standbys import IF_ANY
@@ -85,6 +86,7 @@ def restore(
     found = _find(manager, source.cluster)
     wanted = document_of(found.document, choice, now, source.target_name)
     document = with_api(manager, lambda api: fit_to_crd(api, found.known, wanted))
+    require_manager(manager, found.known, f"restore {found.named}")
     with stopped_by_signals() as stop:
         for line in _in_words(found, document, now):
             print_message(line)
@@ -226,7 +228,7 @@ async def _follow(
             raise RestoreUnknownError(f"follow the restore {namespace}/{name}", why) from error
         words = f"{status.phase}: {status.message}" if status.message else ""
         if not words and datetime.now(UTC) - begun > UNSEEN:
-            words = "no manager has started it yet; check that one is running"
+            words = f"no manager has started it yet; check that one is running; {ROLE_REMEDY}"
         if words != reported and status.phase not in FINAL_PHASES:
             print_message(words)
             reported = words

@@ -1,0 +1,191 @@
+"""Whether a manager on Kubernetes runs and may work, judged by what the user of a command may read."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.health.finding import Code, Finding, found, worst_first
+from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.health.manager import ROLE_REMEDY, SeenLease, lease_findings, unattended
+
+#: A Deployment may be without a ready pod for this long, as during a rollout.
+STARTUP_GRACE = timedelta(minutes=2)
+#: The reason of the finding about a manager that the API server denies its work.
+ROLE_MISSING = "RoleMissing"
+
+
+class SeenDeployment(NamedTuple):
+    """The Deployment of an operator."""
+
+    namespace: str
+    name: str
+    #: The Helm release, and its version. Empty if Helm did not install it.
+    release: str
+    version: str
+    #: The namespaces that it manages. Empty: all.
+    namespaces: tuple[str, ...]
+    account: str
+    uses_lease: bool
+    replicas: int
+    ready_replicas: int
+    #: Since when Kubernetes calls it unavailable. None if it does not.
+    unavailable_since: datetime | None
+    #: Whether its account may start runs, by namespace ("": all). Missing where the user may not ask.
+    permitted: Mapping[str, bool]
+
+    @property
+    def place(self) -> str:
+        """NAMESPACE/NAME."""
+        return f"{self.namespace}/{self.name}"
+
+    def manages(self, namespace: str) -> bool:
+        """Whether it is configured for this namespace."""
+        return not self.namespaces or namespace in self.namespaces
+
+    def is_permitted(self, namespace: str) -> bool | None:
+        """Whether it may start runs in this namespace. None: unknown."""
+        return self.permitted.get(namespace if self.namespaces else "")
+
+
+class Installation(NamedTuple):
+    """The traces of operators in a Kubernetes cluster."""
+
+    leases: Sequence[SeenLease] = ()
+    deployments: Sequence[SeenDeployment] = ()
+    #: The plurals of those two kinds that the user may not list in all namespaces.
+    unlistable: Sequence[str] = ()
+    #: NAMESPACE/NAME of the Helm release that installed the CRD, if no operator's Deployment is left.
+    uninstalled: str = ""
+
+
+def judge_installation(
+    seen: Installation,
+    clusters: Sequence[ClusterHealth],
+    namespaces: Sequence[str],
+    now: datetime,
+    created: Mapping[str, datetime],
+    helm_options: Sequence[str] = (),
+) -> Fleet:
+    """The clusters, with the findings about their managers, and what could not be checked.
+
+    Args:
+        seen: the traces of operators.
+        clusters: those to judge.
+        namespaces: those that were asked for. Empty: all.
+        now: the time.
+        created: the creation time of documents, by uid.
+        helm_options: what Helm needs to reach this Kubernetes cluster.
+    """
+    roles = tuple(_missing_roles(seen, now, helm_options))
+    published = [
+        finding
+        for lease in seen.leases
+        if now <= lease.abandoned_at
+        and (not (namespaces and lease.namespaces) or {*namespaces} & {*lease.namespaces})
+        for finding in lease.findings
+        if not (roles and finding.code is Code.DOCUMENTS_UNREADABLE)
+    ]
+    # A manager without its Role writes no status, but it is not down.
+    absent = _manager_absent(seen, clusters, now) or (() if roles else unattended(clusters, now, created))
+    doubts = (
+        {} if absent or roles else {cluster.place: _why_unchecked(seen, cluster, now) for cluster in clusters}
+    )
+    return Fleet(
+        at=now,
+        clusters=tuple(clusters),
+        findings=worst_first((*absent, *roles, *published)),
+        unchecked=tuple((place, one_line(doubt)) for place, doubt in doubts.items() if doubt),
+    )
+
+
+def _missing_roles(seen: Installation, now: datetime, helm_options: Sequence[str]) -> Iterator[Finding]:
+    """A finding for each Deployment that is denied its work in a namespace that no other one serves.
+
+    The chart's Role is deleted with its namespace, and nothing creates it again.
+    """
+    for deployment in seen.deployments:
+        denied = [
+            namespace or "all namespaces"
+            for namespace, permitted in deployment.permitted.items()
+            if not permitted and not any(other.is_permitted(namespace) for other in seen.deployments)
+        ]
+        if denied:
+            yield found(
+                Code.DOCUMENTS_UNREADABLE,
+                now,
+                f"no backup or restore starts in {', '.join(denied)}: the manager {deployment.place} has no"
+                " Role there, as after a namespace was deleted",
+                remedy=_reapply(deployment, helm_options),
+                subject=deployment.place,
+                reason=ROLE_MISSING,
+                causes=denied,
+            )
+
+
+def _reapply(deployment: SeenDeployment, helm_options: Sequence[str]) -> str:
+    first = "create the namespace if it is missing, then"
+    if not deployment.release:
+        return f"{first} apply the manifests of {deployment.place} again, or sync its chart"
+    command = ["helm", "upgrade", deployment.release, "deploy/chart", "--namespace", deployment.namespace]
+    source = f"the source of bao-backup {deployment.version}".rstrip()
+    return f"{first} run in {source}: {shlex.join([*command, '--reuse-values', *helm_options])}"
+
+
+def _manager_absent(
+    seen: Installation, clusters: Sequence[ClusterHealth], now: datetime
+) -> tuple[Finding, ...]:
+    """A finding if there is evidence that the manager of one of the clusters does not run."""
+    for cluster in clusters:
+        if _manager_runs(seen, cluster, now):
+            continue
+        if abandoned := lease_findings(seen.leases, [cluster], now):
+            return abandoned
+        if seen.uninstalled:
+            message = f"no backup starts: no manager runs, as the release {seen.uninstalled} was uninstalled"
+            return (found(Code.MANAGER_DOWN, now, message, remedy="install the chart again"),)
+        deployments = [each for each in seen.deployments if each.manages(cluster.namespace)]
+        if deployments and not seen.unlistable and all(_is_down(each, now) for each in deployments):
+            down = deployments[0]
+            message = f"no backup starts: the Deployment {down.place} has no ready pod"
+            remedy = f"find out why: kubectl --namespace {down.namespace} describe deployment {down.name}"
+            return (found(Code.MANAGER_DOWN, down.unavailable_since or now, message, remedy=remedy),)
+    return ()
+
+
+def _why_unchecked(seen: Installation, cluster: ClusterHealth, now: datetime) -> str:
+    """What is unknown about the cluster's manager, and why. Empty if it is known to work."""
+    namespace = cluster.namespace
+    deployments = [each for each in seen.deployments if each.manages(namespace)]
+    if _manager_runs(seen, cluster, now):
+        if cluster.status.observed_generation or any(each.is_permitted(namespace) for each in deployments):
+            return ""
+        return f"whether the manager has its Role in {namespace}: a document has no status yet; {ROLE_REMEDY}"
+    if seen.unlistable:
+        why = f"you may not list {' or '.join(seen.unlistable)} in all namespaces"
+        if not cluster.status.observed_generation:
+            why += f", and a document has no status yet; {ROLE_REMEDY}"
+    elif deployments:
+        why = f"the Deployment {deployments[0].place} has no working pod yet"
+    else:
+        why = (
+            "it has neither a Lease nor a Deployment; unless you run one by hand with --no-lease, install the"
+            " chart with this namespace in its value `namespaces`"
+        )
+    return f"whether a manager runs for {namespace}: {why}"
+
+
+def _manager_runs(seen: Installation, cluster: ClusterHealth, now: datetime) -> bool:
+    return any(lease.covers(cluster) and now <= lease.abandoned_at for lease in seen.leases) or any(
+        deployment.manages(cluster.namespace) and deployment.ready_replicas and not deployment.uses_lease
+        for deployment in seen.deployments
+    )
+
+
+def _is_down(deployment: SeenDeployment, now: datetime) -> bool:
+    since = deployment.unavailable_since
+    lasting = not deployment.replicas or (since is not None and since + STARTUP_GRACE < now)
+    return lasting and not deployment.ready_replicas

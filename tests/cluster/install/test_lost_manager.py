@@ -1,0 +1,95 @@
+"""What the commands say when a release of the chart has lost its Role, or was uninstalled."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+
+import pytest
+from tests.cluster.commands.test_manager import command
+from tests.cluster.install.test_helm_release import CRDS, NAMESPACE, TAKE_OVER, TEAM, release  # noqa: F401
+from tests.cluster.operator.site import CLUSTERS, RESTORES
+from tests.deploy.rendering import CHART, IMAGE, call_helm
+from tests.harness.process import wait_until
+
+pytestmark = pytest.mark.servers
+
+DOCUMENT = {
+    "apiVersion": "openbao.org/v1alpha1",
+    "kind": "OpenBaoCluster",
+    "metadata": {"name": "bao"},
+    "spec": {
+        "connection": {"service": {"name": "bao"}},
+        "restore": {"jwtAuthRole": "restore"},
+        "backup": {
+            "schedule": "@daily",
+            "jwtAuthRole": "backup",
+            "target": {"endpoint": "https://s3.backups.example", "bucket": "backups"},
+        },
+    },
+}
+
+
+@pytest.fixture
+def installed(release):  # noqa: F811
+    """A release without pods, and a cluster in its managed namespace."""
+    code, said = release.install("bao-backup", IMAGE | {"replicas": 0, "namespaces": [TEAM]}, *TAKE_OVER)
+    assert code == 0, said
+    release.plane.kubectl("wait", "--for=condition=Established", *(f"crd/{name}" for name in CRDS))
+    release.plane.create(CLUSTERS.format(TEAM), DOCUMENT)
+    yield release
+    release.plane.request("DELETE", CLUSTERS.format(TEAM))
+
+
+def ask(kubeconfig, *words):
+    """The program's response with this kubeconfig."""
+    return command(*words, "--kubeconfig", kubeconfig, kubeconfig=None)
+
+
+def test_the_printed_command_restores_a_lost_role(installed):
+    """`check`, `status` and `restore` print it, and no restore is left to start later."""
+    plane, cluster = installed.plane, ("--cluster", f"{TEAM}/bao")
+    plane.kubectl("delete", "role,rolebinding", "bao-backup", "--namespace", TEAM)
+    wait_until("check to fail", lambda: ask(plane.kubeconfig, "check", *cluster).code == 1, seconds=60)
+
+    lines = json.loads(ask(plane.kubeconfig, "check", "--output", "json").out)["lines"]
+    (failed,) = [line for line in lines if (line["name"], line["state"]) == ("manager", "Failed")]
+    cure = re.search("helm upgrade .*", failed["remedy"])[0]
+    assert cure.startswith(f"helm upgrade bao-backup deploy/chart --namespace {NAMESPACE} --reuse-values")
+    assert cure in ask(plane.kubeconfig, "status").err
+    restore = ask(plane.kubeconfig, "restore", *cluster, "--latest", "--yes")
+    assert (restore.code, cure in restore.err) == (1, True), restore.err
+    assert plane.request("GET", RESTORES.format(TEAM)).json()["items"] == []
+
+    done = call_helm(*(CHART if word == "deploy/chart" else word for word in shlex.split(cure)[1:]))
+    assert done.returncode == 0, done.stderr
+    wait_until("check to pass", lambda: ask(plane.kubeconfig, "check", *cluster).code == 0, seconds=60)
+
+
+def test_health_after_an_uninstall(installed):
+    """No Lease is left. Whoever may only read the clusters gets neither an alarm nor an OK."""
+    plane = installed.plane
+    assert installed.call("uninstall", "bao-backup")[0] == 0
+    health = ask(plane.kubeconfig, "health", "--namespace", TEAM)
+    assert (health.code, f"the release {NAMESPACE}/bao-backup was uninstalled" in health.out) == (2, True)
+
+    plane.create_service_account("reader", TEAM)
+    where = ("--namespace", TEAM)
+    plane.kubectl("create", "role", "reader", "--verb=get,list", f"--resource={CRDS[0]}", *where)
+    plane.kubectl(
+        "create", "rolebinding", "reader", "--role=reader", f"--serviceaccount={TEAM}:reader", *where
+    )
+    plane.until_allowed(
+        f"system:serviceaccount:{TEAM}:reader", ("openbao.org", "openbaoclusters", "list"), TEAM
+    )
+    reader = plane.service_account_kubeconfig("reader", TEAM)
+    for words, code in (
+        (("health", *where), 3),
+        (("status", *where), 0),
+        (("check", "--cluster", f"{TEAM}/bao"), 0),
+    ):
+        response = ask(reader, *words)
+        assert (response.code, "not checked: whether a manager runs" in response.out) == (code, True), (
+            response
+        )

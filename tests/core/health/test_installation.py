@@ -1,0 +1,86 @@
+"""What commands conclude about a manager on Kubernetes from the traces that their user may read."""
+
+from __future__ import annotations
+
+import pytest
+from tests.core.health.test_manager import lease, seen
+from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, SECOND, World
+
+from bao_backup.core.health.installation import Installation, SeenDeployment, judge_installation
+
+READY = SeenDeployment(
+    namespace="system",
+    name="m-bao-backup",
+    release="m",
+    version="0.3.0",
+    namespaces=("a",),
+    account="m",
+    uses_lease=True,
+    replicas=2,
+    ready_replicas=2,
+    unavailable_since=None,
+    permitted={"a": True},
+)
+ALONE = READY._replace(uses_lease=False)
+DENIED = READY._replace(permitted={"a": False})
+HELD = [lease(SECOND, "a")]
+CASES = {
+    "installed": (Installation(HELD, [READY]), "good"),
+    "only the Lease is visible": (Installation(HELD, [], ["deployments"]), "good"),
+    "without a Lease": (Installation([], [ALONE]), "good"),
+    "beside the Lease of an earlier install": (Installation([lease(DAY)], [ALONE]), "good"),
+    "another manager has the Role": (Installation(HELD, [DENIED, READY._replace(name="b")]), "good"),
+    "no Role": (Installation(HELD, [DENIED]), "DocumentsUnreadable"),
+    "no ClusterRole": (
+        Installation(HELD, [READY._replace(namespaces=(), permitted={"": False})]),
+        "DocumentsUnreadable",
+    ),
+    "ready pods that do not renew": (Installation([lease(DAY)], [READY]), "ManagerDown"),
+    "uninstalled": (Installation(uninstalled="system/m"), "ManagerDown"),
+    "scaled to zero": (Installation([], [ALONE._replace(replicas=0, ready_replicas=0)]), "ManagerDown"),
+    "crashing": (
+        Installation([], [ALONE._replace(ready_replicas=0, unavailable_since=MIDNIGHT - HOUR)]),
+        "ManagerDown",
+    ),
+    "starting": (
+        Installation([], [ALONE._replace(ready_replicas=0, unavailable_since=MIDNIGHT - SECOND)]),
+        "not checked",
+    ),
+    "nothing is visible": (Installation(unlistable=["leases", "deployments"]), "not checked"),
+    "no trace": (Installation(), "not checked"),
+    "of another namespace": (Installation([lease(SECOND, "b")]), "not checked"),
+}
+
+
+def judge(installation, *, has_status=True, options=()):
+    """The verdict about one cluster in the namespace "a"."""
+    world = World()
+    if has_status:
+        world.settle()
+    return judge_installation(installation, seen(world), (), MIDNIGHT, {}, options)
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_verdicts(case):
+    """An alarm and an all-clear both need evidence."""
+    installation, expected = CASES[case]
+    fleet = judge(installation)
+    verdicts = [finding.code for finding in fleet.findings] + ["not checked"] * len(fleet.unchecked)
+    assert (verdicts or ["good"]) == [expected]
+
+
+def test_a_lease_says_nothing_of_the_role():
+    """Until the manager has written a status."""
+    ((_, doubt),) = judge(Installation(HELD, [], ["deployments"]), has_status=False).unchecked
+    assert "helm upgrade --reuse-values" in doubt
+    assert not judge(Installation(HELD, [READY]), has_status=False).unchecked
+
+
+def test_the_remedy_fits_the_install():
+    """Helm's command reaches the same cluster. Without a release, there is none."""
+    (finding,) = judge(Installation(HELD, [DENIED]), options=("--kube-context", "a b")).findings
+    assert finding.remedy.endswith(
+        ": helm upgrade m deploy/chart --namespace system --reuse-values --kube-context 'a b'"
+    )
+    (finding,) = judge(Installation(HELD, [DENIED._replace(release="")])).findings
+    assert "apply the manifests of system/m-bao-backup again" in finding.remedy
