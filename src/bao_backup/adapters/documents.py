@@ -17,6 +17,7 @@ import yaml
 from bao_backup.core.decoding import LimitError, name_look_alike
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.groups import GROUPS
+from bao_backup.core.documents.restore import RESTORE_KIND
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 from bao_backup.file_names import shown_name
 from bao_backup.user_input import DOCUMENTS, load_json, load_yaml, read_text, unreadable
@@ -36,6 +37,12 @@ SCHEMA_COMMENT = """\
 # `bao-backup schema > bao-backup.schema.json`:
 # yaml-language-server: $schema=bao-backup.schema.json
 """
+
+
+_RESTORE_IGNORED = (
+    f"this document is ignored: only the manager on Kubernetes executes an {RESTORE_KIND}; without it, run"
+    " bao-backup restore, with --init for empty servers"
+)
 
 
 class Document(NamedTuple):
@@ -58,6 +65,8 @@ class Document(NamedTuple):
         found: list[Problem] = []
         if self.has_mistyped_kind:
             found.append(Problem("kind", f"this document is ignored; did you mean {CLUSTER_KIND}?"))
+        if self.content.get("kind") == RESTORE_KIND:
+            found.append(Problem("kind", _RESTORE_IGNORED))
         if self.content.get("kind") == CLUSTER_KIND and _may_surprise(self.text) and (node := self._node()):
             found += _surprises(find_node(node, self.item)[1], "")
         return self.with_places(found)

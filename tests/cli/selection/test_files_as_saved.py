@@ -73,6 +73,10 @@ def test_an_error_names_the_cause(policy, old, new, part):
     ("text", "part"),
     [
         (CLEAN.replace("10", "010"), "c.yaml:13: spec.backup.retention.maxCount: YAML reads 010 as 8"),
+        (
+            CLEAN + "---\nkind: OpenBaoRestore\n",
+            "c.yaml:15: kind: this document is ignored: only the manager on",
+        ),
         (LIST.replace("10", "010"), "c.yaml:17: spec.backup.retention.maxCount: YAML reads 010 as 8"),
         (
             CLEAN + "  pause: true\n",
