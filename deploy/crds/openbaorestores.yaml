@@ -920,6 +920,9 @@ spec:
                 safetyBackupKey:
                   type: string
                   description: 'Key of the safety backup: restore it to undo this restore.'
+                safetyBackupTarget:
+                  type: string
+                  description: Name of the cluster's target that has the safety backup.
                 runUID:
                   type: string
                   description: Uid of the only Job that may restore.

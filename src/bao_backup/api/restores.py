@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
+from msgspec.structs import replace
+
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -39,7 +41,8 @@ def restore_cluster(
         ended = execute_restore(
             settings, context, environment, agree, lambda: locks.hold(datetime.now(UTC)), ports
         )
+        unrecorded = locks.record_warnings(ended.result)
         if ended.restored is None:
             assert ended.error is not None  # noqa: S101 - it has one of the two
             raise ended.error
-        return ended.restored
+        return replace(ended.restored, warnings=(*ended.restored.warnings, *unrecorded))

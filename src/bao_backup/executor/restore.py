@@ -10,6 +10,8 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import Trigger
@@ -42,6 +44,8 @@ class RestorePorts(NamedTuple):
     clock: Callable[[], Clock] = SystemClock
     #: Words the way to another target.
     advice: Advice = DocumentAdvice()
+    #: Puts the messages of `run_restore` into the terms of whoever asked for it.
+    reword: Callable[[str], str] = str
 
 
 class RestoreOutcome(NamedTuple):
@@ -57,6 +61,13 @@ class RestoreOutcome(NamedTuple):
     def may_be_new(self) -> bool:
         """Whether the server may have the snapshot's data."""
         return self.error is None or isinstance(self.error, RestoreSealedError | RestoreUnknownError)
+
+    def reworded(self, reword: Callable[[str], str]) -> RestoreOutcome:
+        """The outcome with its message, its warnings and its error in other terms."""
+        if self.error is not None:
+            self.error.why, self.error.hint = reword(self.error.why), reword(self.error.hint)
+        message, warnings = reword(self.result.message), tuple(map(reword, self.result.warnings))
+        return self._replace(result=replace(self.result, message=message, warnings=warnings))
 
 
 #: Shows the proposal, and raises to refuse it. The Cancellation ends a question to a person.
@@ -81,11 +92,14 @@ def run_restore(
 
     def fail(error: BaoBackupError, started: datetime, finished: datetime) -> RestoreOutcome:
         result = failed(error, started=started, finished=finished, trigger=Trigger.MANUAL)
-        return RestoreOutcome(result, error)
+        return RestoreOutcome(result, error).reworded(ports.reword)
+
+    def run(settings: RestoreSettings, context: RunContext) -> RestoreOutcome:
+        return execute_restore(settings, context, environment, agree, hold, ports).reworded(ports.reword)
 
     return run_framed(
         load,
-        lambda settings, context: execute_restore(settings, context, environment, agree, hold, ports),
+        run,
         fail,
         doing="restore",
         result_file=result_file,
@@ -148,8 +162,8 @@ def execute_restore(
             warnings=flow.warnings,
             safety_key=flow.safety_key,
         )
-        return RestoreOutcome(result, known)
-    return RestoreOutcome(restored(done), restored=done)
+        return RestoreOutcome(replace(result, target=located.safety_target), known)
+    return RestoreOutcome(replace(restored(done), target=located.safety_target), restored=done)
 
 
 def _carry_out(

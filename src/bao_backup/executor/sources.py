@@ -38,6 +38,8 @@ class LocatedRestore(NamedTuple):
     copies: Copies | None = None
     #: Those of the lookup. The list grows while the copies are read.
     warnings: Sequence[str] = ()
+    #: The name of the target for the safety backup, if that is not the one that the settings asked for.
+    safety_target: str = ""
 
     def by_key(self) -> RestoreSettings:
         """The settings that name the backup in its target, for work that needs no other copy."""
@@ -91,15 +93,16 @@ def locate(
     if copies is None:
         return LocatedRestore(settings, None, warnings)
     context.reporter.report(f"the backup is in the target {copies.current.target.name}")
-    safety = settings.safety
+    safety, safety_target = settings.safety, ""
     if former:
         holder = lookup.named(former.removeprefix(f"{first.prefix}/"))
         safety = places[holder.current.target.name] if holder else safety
     elif safety == first and not targets.within_grace([PRIMARY], SAFETY_GRACE_SECONDS):
         fallback = next(targets.as_they_answer(targets.deciding), None)
-        safety = places[fallback.name] if fallback else safety
+        if fallback is not None:
+            safety, safety_target = places[fallback.name], fallback.name
     source = places[copies.current.target.name]
-    return LocatedRestore(replace(settings, source=source, safety=safety), copies, warnings)
+    return LocatedRestore(replace(settings, source=source, safety=safety), copies, warnings, safety_target)
 
 
 @contextmanager
@@ -134,7 +137,7 @@ def _find(settings: RestoreSettings, lookup: Lookup) -> Copies | None:
     if silent and settings.unattended:
         error = targets.silent[silent[0]]
         why = f"the target {silent[0]} may have a newer one, and did not answer: {error.why}"
-        hint = "name a target with --target-name (in an OpenBaoRestore, source.targetName), or a key"
+        hint = "name a target with --target-name, or a backup with --key"
         holder = lookup.describe_holder(LATEST, silent[0], choice.before)
         raise type(error)(
             "find the newest backup", why, hint="; ".join(filter(None, (hint, holder)))

@@ -213,7 +213,7 @@ class KubernetesManager:
             async with asyncio.TaskGroup() as tasks:
                 if lease is not None:
                     tasks.create_task(self._keep(lease))
-                self.health.source, self.health.told_once = leading.source, leading.source.stale_standbys
+                self.health.source, self.health.told_once = leading.source, leading.source.restore_findings
                 await leading.begin()
                 self._leading = leading
                 await leading.manage()

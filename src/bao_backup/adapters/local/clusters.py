@@ -10,7 +10,8 @@ import msgspec
 
 from bao_backup.adapters.local.database import Database, to_json
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import BackupStatus, OperationLock
+from bao_backup.core.documents.status import BackupStatus, OperationLock, RunWarnings
+from bao_backup.core.reconcile.restore.warnings import is_of_restore
 
 _COLUMNS = (
     "uid, namespace, name, state, document, generation, status, lock, version, succeeded, failed, dropped"
@@ -148,6 +149,18 @@ class Clusters:
                 (to_json(lock), uid, version),
             ).rowcount
         return changed == 1
+
+    def save_restore_warnings(self, uid: str, warnings: RunWarnings) -> None:
+        """Put these into `runWarnings`, in place of an earlier restore's. Other fields stay as they are."""
+        with self._database.transaction():
+            for (text,) in self._database.rows("SELECT status FROM cluster WHERE uid = ?", (uid,)):
+                status = msgspec.json.decode(text)
+                others = [run for run in status.get("runWarnings", ()) if not is_of_restore(run["work"])]
+                status["runWarnings"] = [*others, warnings] if warnings.warnings else others
+                self._database.change(
+                    "UPDATE cluster SET status = ?, version = version + 1 WHERE uid = ?",
+                    (msgspec.json.encode(status).decode(), uid),
+                )
 
 
 def _cluster(row: tuple[Any, ...]) -> ClusterRow:

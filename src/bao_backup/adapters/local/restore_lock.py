@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters
 from bao_backup.adapters.local.database import DATABASE, Access, Database
+from bao_backup.adapters.local.events import EventRow, Events
 from bao_backup.adapters.local.exclusive import manager_runs
 from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name, hold_claim
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
@@ -24,7 +25,9 @@ from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_holding
+from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, command_warnings
 from bao_backup.core.resolve.run import addresses_of
+from bao_backup.core.run.outcome import NOT_CHECKED, Result
 from bao_backup.core.server.connection import parse_address
 
 #: Attempts to write a cluster's row: the manager may write it at the same time.
@@ -64,6 +67,8 @@ class RestoreLocks:
         self._state = state
         self._overwritten = overwritten
         self._doing = f"restore {overwritten.namespace}/{overwritten.name}"
+        #: The uids of the clusters whose locks were held.
+        self._held: list[str] = []
 
     def check(self) -> int:
         """Check that the locks could be taken now; returns how many there are.
@@ -111,12 +116,33 @@ class RestoreLocks:
             try:
                 for row in self._rows(clusters):
                     self._take(clusters, row.uid, claims, now)
+                self._held = list(claims)
                 yield
             finally:
                 for uid, claim in claims.items():
                     with suppress(BaoBackupError):  # without the claim it counts as abandoned
                         _release(clusters, uid)
                     os.close(claim)
+
+    def record_warnings(self, result: Result) -> tuple[str, ...]:
+        """Put the warnings into the status and the events of the clusters that were locked.
+
+        The manager tells its receivers from there. A failure must not hide how the restore ended, so it is
+        returned as a further warning.
+        """
+        if not self._held:
+            return ()
+        time = result.finished.isoformat(timespec="seconds")
+        try:
+            with closing(Database(self._state / DATABASE, Access.WRITE)) as database:
+                for uid in self._held:
+                    Clusters(database).save_restore_warnings(uid, command_warnings(result))
+                    for text in result.warnings:
+                        event = EventRow(time, RUN_WARNING, text, not text.startswith(NOT_CHECKED))
+                        Events(database).add(uid, event)
+        except BaoBackupError as error:
+            return (f"the manager does not know of this restore's warnings: {error}",) * bool(result.warnings)
+        return ()
 
     # --- a single lock --------------------------------------------------------------------------
 

@@ -205,6 +205,9 @@ class RestoreStatus(Value, frozen=True, kw_only=True):
     safety_backup_key: Annotated[
         str, Meta(description="Key of the safety backup: restore it to undo this restore.")
     ] = ""
+    safety_backup_target: Annotated[
+        str, Meta(description="Name of the cluster's target that has the safety backup.")
+    ] = ""
     run_uid: Annotated[str, Meta(description="Uid of the only Job that may restore.")] = msgspec.field(
         default="", name="runUID"
     )

@@ -23,6 +23,7 @@ from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.state import TargetState, state_of, targets_of
+from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.core.values import Value
 from bao_backup.terminal.output import output_option, print_json, print_table, terminal_width
@@ -249,7 +250,7 @@ def _restore_row(seen: SeenRestore, now: datetime) -> tuple[str, ...]:
         status.phase,
         age_in_words(seen.created, now),
         status.snapshot_key or "-",
-        "" if status.phase is RestorePhase.COMPLETED else why,
+        "; ".join(warnings_of(status)) if status.phase is RestorePhase.COMPLETED else why,
     )
 
 

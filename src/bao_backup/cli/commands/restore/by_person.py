@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -120,6 +120,9 @@ class PersonOrder(RestoreOrder):
             return
         with self.locks.hold(datetime.now(UTC)):
             yield
+
+    def record(self, ended: RestoreOutcome) -> Sequence[str]:
+        return self.locks.record_warnings(ended.result) if self.locks else ()
 
     def ending(self, ended: RestoreOutcome) -> list[str]:
         safety_key, error = ended.result.safety_key, ended.error

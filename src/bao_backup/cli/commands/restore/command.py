@@ -184,11 +184,11 @@ def _options(command: Any) -> Any:
 
 
 @click.command("restore", epilog=EPILOG)
+@manager_options
 @selection_options
 @identity_option
 @encrypt_option("the safety backup in --target")
 @_options
-@manager_options
 @output_option
 @click.pass_obj
 def restore_command(
@@ -216,6 +216,14 @@ def restore_command(
     else:
         order = _by_person(source, given)
         retry = retry or retry_policy(RestoreRetryPolicy, given["wait"])
+    with order.collect_warnings():
+        return _run(order, retry, result, output, verbose=invocation.verbose)
+
+
+def _run(
+    order: RestoreOrder, retry: RestoreRetryPolicy | None, result: Path | None, output: str, *, verbose: bool
+) -> int:
+    """Execute the restore, print its outcome, and return the exit code."""
     with reporter_for() as reporter:
         ended = run_restore(
             order.load,
@@ -224,16 +232,16 @@ def restore_command(
             reporter=reporter,
             agree=lambda proposal, stop: order.agree(proposal, stop, reporter),
             hold=order.hold,
-            ports=RestorePorts(retry=retry, advice=order.advice),
+            ports=RestorePorts(retry=retry, advice=order.advice, reword=order.reword),
             last=True,
         )
-    for warning in ended.result.warnings:
+    for warning in (*ended.result.warnings, *order.record(ended)):
         if warning not in order.seen:
             print_message(f"warning: {warning}")
     lines = order.ending(ended)
     if ended.error is not None:
         told = f"next: {ended.error.hint}" in lines
-        print_error(ended.error, verbose=invocation.verbose, with_hint=not told)
+        print_error(ended.error, verbose=verbose, with_hint=not told)
     _answer(ended, lines, output)
     return ended.result.exit_code
 

@@ -16,8 +16,8 @@ from bao_backup.adapters.kubernetes.cache.reading import find_named
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
 from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
+from bao_backup.cli.commands.restore.kubernetes_options import check_options
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.command_line import on_command_line
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import DOING, RestoreChoice, check_choice, deadline_of
 from bao_backup.core.catalog.names import cluster_prefix
@@ -43,15 +43,6 @@ from bao_backup.wiring import stopped_by_signals
 WAIT_STEP = 1.0
 #: If a restore has no phase after this time, perhaps no manager is running.
 UNSEEN = timedelta(seconds=30)
-#: The supported options. Everything else comes from the cluster's document.
-_HERE = {
-    *("--kubernetes", "--kubeconfig", "--context", "--cluster", "--key", "--latest", "--before", "--force"),
-    *("--accept-other-keys", "--target-name", "--identity-secret"),
-    *("--no-safety-backup", "--yes", "--expect-sha256", "--expect-version", "--expect-cluster-id"),
-    *("--deadline", "--output", "--verbose"),
-}
-
-
 #: Velero does not restore objects with this label: a restored document would be a new request.
 NOT_TO_BE_MADE_ANEW = {"velero.io/exclude-from-backup": "true"}
 
@@ -71,11 +62,7 @@ def restore(
     manager: ManagerSelection, source: ClusterSelection, choice: RestoreChoice, *, yes: bool, output: str
 ) -> int:
     """Show what is overwritten, ask, create the document, and follow it. Returns the exit code."""
-    foreign = [option for option in on_command_line().values() if option not in _HERE]
-    if foreign:
-        why = f"{' and '.join(foreign)} cannot be given with --kubernetes"
-        hint = "its Job has servers, login and target from the cluster's document"
-        raise ConfigurationError(DOING, why, hint=hint)
+    check_options()
     check_choice(choice)
     if not source.cluster:
         raise ConfigurationError(DOING, "no cluster is named", hint="give --cluster NAMESPACE/NAME")

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import os
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings, from_environment
+from bao_backup.core.restore.terms import as_fields
 from bao_backup.executor.restore import RestoreOutcome
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.terminal.warnings import collecting_warnings
 
 
 class RestoreOrder(ABC):
@@ -25,6 +27,18 @@ class RestoreOrder(ABC):
     def advice(self) -> Advice:
         """Words the way to another target."""
         return DocumentAdvice()
+
+    def reword(self, message: str) -> str:
+        """The message in the terms of whoever asked for the restore."""
+        return message
+
+    def collect_warnings(self) -> AbstractContextManager[None]:
+        """Around the run. A person sees the warnings that are reported on the way, so none is collected."""
+        return nullcontext()
+
+    def record(self, ended: RestoreOutcome) -> Sequence[str]:  # noqa: ARG002
+        """Leave the warnings with the manager, unless it reads the result. Returns what went wrong."""
+        return ()
 
     @abstractmethod
     def load(self) -> RestoreSettings:
@@ -49,10 +63,17 @@ class JobOrder(RestoreOrder):
     def load(self) -> RestoreSettings:
         return from_environment(os.environ)
 
+    def reword(self, message: str) -> str:
+        return as_fields(message)
+
+    def collect_warnings(self) -> AbstractContextManager[None]:
+        return collecting_warnings()
+
     def agree(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
         stop.raise_if_cancelled()
-        for line in proposal.lines():
-            reporter.report(line)
+        with collecting_warnings():  # apart from the run's: the result has those that still hold at its end
+            for line in proposal.lines():
+                reporter.report(as_fields(line))
 
     @contextmanager
     def hold(self) -> Iterator[None]:

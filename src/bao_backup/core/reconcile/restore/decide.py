@@ -29,6 +29,7 @@ from bao_backup.core.reconcile.restore.observed import (
 )
 from bao_backup.core.reconcile.restore.preflight import LOCKED, restore_preflight
 from bao_backup.core.reconcile.restore.run_ended import end_of_run, fail, lost, restart_events
+from bao_backup.core.reconcile.restore.warnings import warning_events
 
 #: A restore that waits is decided on again after so long, if nothing happens before.
 REQUEUE_AFTER = timedelta(seconds=60)
@@ -255,7 +256,7 @@ def _end(
     observed: ObservedRestore, status: RestoreStatus, event: RecordEvent, *actions: RestoreAction
 ) -> RestoreDecision:
     """End the restore. Its status is written before the lock is released."""
-    events = (event, *restart_events(status))
+    events = (event, *warning_events(status), *restart_events(status))
     return RestoreDecision(status=status, events=events, lock=_released_lock(observed), actions=actions)
 
 

@@ -12,7 +12,10 @@ from bao_backup.core.documents.status import Condition, conditions_with
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
+from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition
+from bao_backup.core.reconcile.restore.way_back import describe_search, describe_way_back, safety_target_name
 from bao_backup.core.restore.standbys import headline, restart_steps
+from bao_backup.core.restore.terms import as_fields
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import size_in_words
 
@@ -20,10 +23,10 @@ from bao_backup.core.text import size_in_words
 NO_RESULT = "NoResult"
 #: The condition of a restore that left stale standbys, and its reason. It stays: no manager asks the servers.
 RESTART_REQUIRED, STALE_STANDBYS = "RestartRequired", "StaleStandbys"
+#: Follows the message of a run that warned.
+SEE_WARNINGS = f"; read the warnings in the condition {RUN_WARNING}"
 _LONGEST_EVENT = 1000
 _NOT_KNOWN = f"it is unknown whether the server applied the snapshot: {RestoreUnknownError.default_hint}"
-#: A run that was killed did not report its safety backup.
-_LOOK_FOR_WAY_BACK = "bao-backup list --class pre-restore shows the safety backup, if there is one"
 
 
 def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
@@ -31,20 +34,24 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
     result = run.result
     if result is None:
         words = f"the run {run.name} ended without a result; {_NOT_KNOWN}"
-        return fail(observed, NO_RESULT, _with_way_back(words, "", observed), now)
-    message = result.message
+        return fail(observed, NO_RESULT, _with_way_back(words, observed), now)
+    message = as_fields(result.message)  # the Job's image may be older
     if _is_unknown(result.reason, result) and result.reason != RestoreUnknownError.reason:
         message = f"{message}; {_NOT_KNOWN}"
-    if result.safety_key or _is_unknown(result.reason, result):
-        message = _with_way_back(message, result.safety_key, observed)
     status = replace(
         observed.status,
         start_time=observed.status.start_time or result.started,
         snapshot_key=result.key or observed.status.snapshot_key,
         snapshot_size=result.size or observed.status.snapshot_size,
         safety_backup_key=result.safety_key,
+        safety_backup_target=safety_target_name(observed, result.target) if result.safety_key else "",
     )
+    if warned := warning_condition(observed, result):
+        status = replace(status, conditions=conditions_with(status.conditions, warned))
+        message += SEE_WARNINGS
     observed = replace(observed, status=status)
+    if result.safety_key or _is_unknown(result.reason, result):
+        message = _with_way_back(message, observed)
     if not result.succeeded:
         return fail(observed, result.reason, message, result.finished, result)
     status = _ended(
@@ -88,16 +95,16 @@ def in_brief(restart: Condition) -> str:
 def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
     """The status and the event after the run disappeared. The restore is never started again."""
     words = f"the run {restore_run_name(observed.name)} is gone before its end was seen; {_NOT_KNOWN}"
-    return fail(observed, RestoreUnknownError.reason, _with_way_back(words, "", observed), now)
+    return fail(observed, RestoreUnknownError.reason, _with_way_back(words, observed), now)
 
 
-def _with_way_back(message: str, key: str, observed: ObservedRestore) -> str:
-    """The message, with the key of the safety backup, or with the command that finds it."""
-    if key:
-        return f"{message}; the old data is at {key}: restore it to go back"
+def _with_way_back(message: str, observed: ObservedRestore) -> str:
+    """The message, with the safety backup of the status, or with the command that finds it."""
+    if observed.status.safety_backup_key:
+        return f"{message}; {describe_way_back(observed)}"
     document = observed.document
     wanted = document is None or document.spec.safety_backup
-    return f"{message}; {_LOOK_FOR_WAY_BACK}" if wanted else message
+    return f"{message}; {describe_search(observed)}" if wanted else message
 
 
 def fail(

@@ -1,0 +1,66 @@
+"""The warnings of a restore, for the status, the events and the receivers of both managers.
+
+An OpenBaoRestore has them in a condition, one on each line: the OpenBao operator's CRD drops our fields.
+"""
+
+from __future__ import annotations
+
+import re
+
+from bao_backup.core.catalog.names import restore_run_name
+from bao_backup.core.documents.restore import RestoreStatus
+from bao_backup.core.documents.status import Condition, RunWarnings
+from bao_backup.core.reconcile.backup.observed import RecordEvent
+from bao_backup.core.reconcile.restore.observed import ObservedRestore
+from bao_backup.core.restore.terms import as_fields
+from bao_backup.core.run.outcome import NOT_CHECKED, Result
+
+#: The type and the reason of the condition, and the reason of the events.
+RUN_WARNING = "RunWarning"
+_WORK = "restore of "
+#: How a result that is too long for a termination message ends its warnings, or one of them.
+_SHORTENED = re.compile(r"^and \d+ more$|…$")
+
+
+def warning_condition(observed: ObservedRestore, result: Result) -> Condition | None:
+    """The condition with the result's warnings. None if it has none."""
+    if not result.warnings:
+        return None
+    lines = [as_fields(warning) for warning in result.warnings]
+    if any(map(_SHORTENED.search, lines)):
+        logs = f"kubectl -n {observed.namespace} logs job/{restore_run_name(observed.name)}"
+        lines.append(f"the Job's log has all warnings in full: {logs}")
+    return Condition(
+        type=RUN_WARNING,
+        status="True",
+        reason=RUN_WARNING,
+        message="\n".join(lines),
+        last_transition_time=result.finished,
+        observed_generation=observed.generation,
+    )
+
+
+def warnings_of(status: RestoreStatus) -> list[str]:
+    """The warnings of a restore that has ended."""
+    condition = status.condition(RUN_WARNING)
+    return condition.message.splitlines() if condition else []
+
+
+def warning_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
+    """One event for each warning, for the round in which the restore ends."""
+    return tuple(
+        RecordEvent(reason=RUN_WARNING, message=warning, warning=not warning.startswith(NOT_CHECKED))
+        for warning in warnings_of(status)
+    )
+
+
+def command_warnings(result: Result) -> RunWarnings:
+    """The warnings of a restore by command, for the status of `serve`. Its time makes each one news."""
+    told = (text for text in result.warnings if not text.startswith(NOT_CHECKED))
+    work = f"{_WORK}{result.finished:%Y-%m-%dT%H:%M:%SZ}"
+    return RunWarnings(work=work, time=result.finished, warnings=tuple(told))
+
+
+def is_of_restore(work: str) -> bool:
+    """Whether this entry of `runWarnings` comes from `command_warnings`."""
+    return work.startswith(_WORK)
