@@ -10,6 +10,7 @@ from typing import NamedTuple
 from bao_backup.core.documents.secondary import COPY, PRIMARY
 from bao_backup.core.documents.status import BackupStatus, TargetStatus
 from bao_backup.core.health.finding import Code, Finding
+from bao_backup.core.reconcile.backup.pending_pods import pending_pods
 
 #: While the manager has one of these, a status is only the last known one.
 _STATUS_IS_STALE = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
@@ -45,10 +46,11 @@ def state_of(status: BackupStatus, findings: Sequence[Finding], of_manager: Sequ
     attempt, waiting, codes = status.attempt, status.waiting, {each.code for each in findings}
     # If the attempt's own slot is waiting, its run could not be created yet.
     running = attempt is not None and attempt.under_way and (waiting is None or waiting.slot != attempt.slot)
+    stuck = running and attempt is not None and pending_pods(status, attempt.name) is not None
     stale = any(each.code in _STATUS_IS_STALE for each in of_manager)
     states = {
-        "Running": running and not stale,
-        "Blocked": waiting is not None,
+        "Running": running and not stuck and not stale,
+        "Blocked": waiting is not None or stuck,
         "Failing": Code.BACKUP_FAILING in codes or any(each.critical for each in findings),
         "Suspended": Code.SUSPENDED in codes,
         "Warning": bool(findings),

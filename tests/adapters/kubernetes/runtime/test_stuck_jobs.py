@@ -164,9 +164,9 @@ def test_a_pod_that_cannot_start_has_its_run_ended() -> None:
     site = Site(active_job(), pod(pulling), events=(event("Failed", PULL, first=10, last=100),))
 
     async def step(site: Site) -> None:
-        site.clock.advance(119)
+        site.clock.advance(2)
         assert await site.check_runs() == []
-        site.clock.advance(3)
+        site.clock.advance(120)
         assert await site.check_runs() == AT_PODS
         site.clock.advance(CHECK_EVERY - 1)
         assert await site.check_runs() == []
@@ -183,6 +183,36 @@ def test_a_pod_that_cannot_start_has_its_run_ended() -> None:
         site.runtime.cache.store_job(site.show(failed_job("DeadlineExceeded")))
         site.clock.advance(REFRESH_EVERY)
         assert await site.check_runs() == []
+
+    site.run(step)
+
+
+@pytest.mark.parametrize("reason", ["ImageNotFound", "PodRefused", "Unschedulable"])
+def test_why_a_pod_does_not_start_is_known_within_seconds(reason) -> None:
+    """The run goes on, and the cause is dropped as soon as its pod runs."""
+    no_node = condition("PodScheduled", "Unschedulable", 1) | {"status": "False", "message": "0/1 nodes"}
+    unplaced = pod(waiting("ContainerCreating"))
+    unplaced["status"] = {"phase": "Pending", "conditions": [no_node]}
+    quota = event("FailedCreate", "Error creating: exceeded quota", first=1, last=1)
+    quota["involvedObject"] = {"kind": "Job", "name": NAME, "uid": UID, "namespace": "vault"}
+    site = {
+        "ImageNotFound": lambda: Site(active_job(), pod(waiting("ErrImagePull", PULL))),
+        "PodRefused": lambda: Site(job(), events=(quota,)),
+        "Unschedulable": lambda: Site(active_job(), unplaced),
+    }[reason]()
+
+    async def step(site: Site) -> None:
+        site.clock.advance(5)
+        assert ENDED[0] not in await site.check_runs()
+        assert site.changed == [CLUSTER_UID]
+        run = await site.runtime.runs.of(site.cached_job(), CLUSTER_UID)
+        assert run.cannot_start.reason == reason
+        assert run.cannot_start.message.startswith(f"cannot start {NAME}: ")
+        site.clock.advance(CHECK_EVERY)
+        await site.check_runs()
+        assert site.changed == [CLUSTER_UID], "the same cause is no news"
+        run = await site.runtime.runs.of(site.show(active_job(ready=1)), CLUSTER_UID)
+        assert run.cannot_start is None
 
     site.run(step)
 

@@ -51,6 +51,19 @@ def test_a_request_is_cleared_and_told() -> None:
     assert len(world.started) == 1
 
 
+def test_a_value_that_repeats_is_warned_of() -> None:
+    """It makes its backup all the same."""
+    world, warnings = asked(), []
+    for value in ("from git", "from git", "another"):
+        world.trigger = value
+        world.settle()
+        world.finish()
+        world.settle()
+        warnings.append(len(world.told("TriggerRepeated")))
+    assert (len(world.started), warnings) == (3, [0, 1, 1])
+    assert "kept in Git" in world.told("TriggerRepeated")[0]
+
+
 def test_a_request_that_cannot_be_cleared_runs_once() -> None:
     """A missing right, or a crash, must not start one backup after another."""
     world = asked()

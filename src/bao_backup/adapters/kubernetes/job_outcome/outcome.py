@@ -14,7 +14,7 @@ from bao_backup.adapters.kubernetes.api import names
 from bao_backup.adapters.kubernetes.api.objects import LONG_AGO, JsonObject
 from bao_backup.adapters.kubernetes.job_outcome import event_messages
 from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job, read_events, read_job, read_pods
-from bao_backup.adapters.kubernetes.job_outcome.not_started import find_start_failure, has_run
+from bao_backup.adapters.kubernetes.job_outcome.not_started import StartFailure, find_start_failure, has_run
 from bao_backup.adapters.kubernetes.job_outcome.pod import ContainerStatus, Pod
 from bao_backup.adapters.kubernetes.job_outcome.reasons import (
     RunExplanation,
@@ -31,13 +31,15 @@ from bao_backup.adapters.kubernetes.job_outcome.without_result import (
 from bao_backup.adapters.kubernetes.manifests.work import BACKUP_TYPES
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreSealedError, RestoreUnknownError
-from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.run.result import decode_result
 
 #: After this time, the Job of a Pod that cannot start without a correction is ended.
 START_LIMIT = timedelta(minutes=2)
+#: Most Pods run after this time, and cost no request. The others are asked why not.
+USUAL_START = timedelta(seconds=3)
 #: The grace period of a Pod without its own value.
 _USUAL_GRACE = timedelta(seconds=30)
 
@@ -92,17 +94,40 @@ def could_not_start(
     correct. A Job whose container runs or ran is never ended.
     """
     read = read_job(job)
-    owned = read_pods(read, pods)
-    if read.finished is not None or read.metadata.deletion_timestamp is not None or read.status.ready:
-        return None
-    if any(has_run(read, pod) or pod.metadata.deletion_timestamp is not None for pod in owned):
-        return None
-    if not owned and read.status.active:
-        return None  # its Pod is not seen yet
-    failure = find_start_failure(read, owned[-1] if owned else None, read_events(read, owned, events))
+    failure = _start_failure(read, pods, events)
     if failure is None or not failure.lasting or now < failure.since + START_LIMIT:
         return None
     return failure.explanation.reason, _message(read, failure.explanation)
+
+
+def awaits_pod(job: JsonObject, now: datetime) -> bool:
+    """Whether the unfinished Job should have a running Pod by now, and has none."""
+    read = read_job(job)
+    if read.status.ready or read.started is None or _is_suspended(job):
+        return False
+    return read.condition("FailureTarget") is None and now >= read.started + USUAL_START
+
+
+def why_pending(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> Blocked | None:
+    """Why the Pod of the unfinished Job has not started so far, also if that may pass. None: unknown."""
+    read = read_job(job)
+    failure = _start_failure(read, pods, events)
+    if failure is None:
+        return None
+    explanation = failure.explanation
+    message = explanation.message_of_pending_restore if _restores(read) else explanation.message
+    return Blocked(reason=explanation.reason, message=f"cannot {message}")
+
+
+def _start_failure(job: Job, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> StartFailure | None:
+    owned = read_pods(job, pods)
+    if job.finished is not None or job.metadata.deletion_timestamp is not None or job.status.ready:
+        return None
+    if any(has_run(job, pod) or pod.metadata.deletion_timestamp is not None for pod in owned):
+        return None
+    if not owned and job.status.active:
+        return None  # its Pod is not seen yet
+    return find_start_failure(job, owned[-1] if owned else None, read_events(job, owned, events))
 
 
 def run_of(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject], now: datetime) -> Run:

@@ -68,9 +68,14 @@ class RunExplanation(Value, frozen=True, kw_only=True):
     @property
     def message_of_restore(self) -> str:
         """The same for a restore's run."""
-        hint = _HINTS_OF_RESTORES.get(self.reason, REASONS[self.reason].hint)
         began = "" if self.reason not in NEVER_BEGAN else "; then make another OpenBaoRestore"
-        return f"{one_line(self.summary)}; {hint}{began}"
+        return f"{self.message_of_pending_restore}{began}"
+
+    @property
+    def message_of_pending_restore(self) -> str:
+        """The same for a restore that may still start: another document would restore twice."""
+        hint = _HINTS_OF_RESTORES.get(self.reason, REASONS[self.reason].hint)
+        return f"{one_line(self.summary)}; {hint}"
 
 
 def exit_code_of_restore(reason: str, *, began: bool) -> int:

@@ -28,7 +28,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesRefusedError,
 )
-from bao_backup.core.reconcile.backup.observed import RecordEvent, Run, RunState
+from bao_backup.core.reconcile.backup.observed import Blocked, RecordEvent, Run, RunState
 from bao_backup.ports import Clock
 
 #: How long a Job is kept for people after its end is in the status, in seconds.
@@ -62,6 +62,8 @@ class JobRuns:
         self._parts = RunParts(api, clock)
         #: uid of a finished Job -> its run
         self._ended: dict[str, Run] = {}
+        #: uid of an unfinished Job -> why its pod does not start, as `RunWatch` last found
+        self.pending: dict[str, Blocked] = {}
 
     async def begin(self, uid: str, namespace: str, objects: RunObjects) -> None:
         """Create the Job of the cluster `uid` and what it needs; raises a KubernetesError.
@@ -108,7 +110,10 @@ class JobRuns:
             self._ended[metadata["uid"]] = run
             if run.result is None or not run.result.succeeded:
                 self._parts.recheck(uid)
-        return run
+            return run
+        if (job.get("status") or {}).get("ready"):
+            self.pending.pop(metadata["uid"], None)
+        return replace(run, cannot_start=self.pending.get(metadata["uid"]))
 
     async def read_pods_and_events(self, job: Json) -> tuple[list[Json], list[Json]]:
         """The Job's Pods, and the events of the Job and its Pods, deleted ones included.

@@ -5,11 +5,19 @@ from __future__ import annotations
 from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.names import ENDED_BECAUSE
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid
-from bao_backup.adapters.kubernetes.job_outcome.outcome import could_not_start, hung, is_finished, needs_pods
+from bao_backup.adapters.kubernetes.job_outcome.outcome import (
+    awaits_pod,
+    could_not_start,
+    hung,
+    is_finished,
+    needs_pods,
+    why_pending,
+)
 from bao_backup.adapters.kubernetes.job_outcome.reasons import RunExplanation, ended_because
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesMissingError
+from bao_backup.core.reconcile.backup.observed import Blocked
 from bao_backup.ports import Clock
 
 #: How often to check a run that may be stuck, and any run under way, in seconds.
@@ -42,6 +50,8 @@ class RunWatch:
         uids = {job["metadata"]["uid"] for job in under_way}
         self._checked = {uid: at for uid, at in self._checked.items() if uid in uids}
         self._read = {uid: at for uid, at in self._read.items() if uid in uids}
+        runs = self._runtime.runs
+        runs.pending = {uid: cause for uid, cause in runs.pending.items() if uid in uids}
         failure: BaoBackupError | None = None
         for job in under_way:
             try:
@@ -62,9 +72,13 @@ class RunWatch:
         elif now - self._read.setdefault(uid, now) >= REFRESH_EVERY:
             self._read[uid] = now
             await self._runtime.runs.refresh(job)
-        elif needs_pods(job, self._clock.now()) and now - checked >= CHECK_EVERY:
+        elif now - checked >= CHECK_EVERY and self._may_be_stuck(job):
             self._checked[uid] = now
             await self._check_pods(job)
+
+    def _may_be_stuck(self, job: Json) -> bool:
+        now = self._clock.now()
+        return awaits_pod(job, now) or needs_pods(job, now)
 
     async def _is_abandoned(self, job: Json) -> bool:
         """Whether the run's gate has ended. The cluster is read again first: heartbeats may be late."""
@@ -81,11 +95,25 @@ class RunWatch:
 
     async def _check_pods(self, job: Json) -> None:
         pods, events = await self._runtime.runs.read_pods_and_events(job)
+        self._note_pending(job, why_pending(job, pods, events))
+        if not needs_pods(job, self._clock.now()):
+            return  # too early to give it up
         verdict = could_not_start(job, pods, events, self._clock.now())
         if verdict is not None:
             await self._end(job, *verdict)
         elif hung(job, pods, self._clock.now()):
             self._runtime.cache.notify_about_job(job)
+
+    def _note_pending(self, job: Json, cause: Blocked | None) -> None:
+        """Have the status say why the Job's pod does not start, or stop saying so."""
+        pending, uid = self._runtime.runs.pending, job["metadata"]["uid"]
+        if pending.get(uid) == cause:
+            return
+        if cause is None:
+            del pending[uid]
+        else:
+            pending[uid] = cause
+        self._runtime.cache.notify_about_job(job)
 
     async def _end(self, job: Json, reason: str, message: str) -> None:
         """Have Kubernetes end the Job, with the reason in an annotation, unless it changed since it was read.

@@ -39,6 +39,7 @@ from bao_backup.core.errors.kubernetes import (
 )
 from bao_backup.core.health.installation import ROLE_MISSING
 from bao_backup.core.health.manager import ROLE_REMEDY
+from bao_backup.core.reconcile.backup.pending_pods import pending_pods
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.request import (
     WITH_GATE,
@@ -203,6 +204,9 @@ class _Request:
         elif run is None:
             self._why = self._why or f"no manager has started it: {await self._why_unseen()}"
             printer.waiting(request, waiting)
+        elif pending := pending_pods(status, run.name):
+            self._why = f"{pending.reason}: {pending.message}"
+            printer.waiting(request, pending)
         elif printer.is_gate:
             self._why = await describe_run(self._api, known.namespace, run.name)
             printer.running(request, run.name, self._why)

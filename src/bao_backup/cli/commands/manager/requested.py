@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 import click
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import WaitingSlot
+from bao_backup.core.documents.status import Condition, WaitingSlot
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.terminal.output import print_json, print_message
 
@@ -33,7 +33,7 @@ class RequestPrinter:
         else:
             click.echo(f"{request} is requested; {then}", err=self.waits)
 
-    def waiting(self, request: str, waiting: WaitingSlot | None) -> None:
+    def waiting(self, request: str, waiting: WaitingSlot | Condition | None) -> None:
         """Why no run starts, once for each reason: the wait can take an hour."""
         if waiting is not None and waiting.reason not in self._reasons:
             self._reasons.add(waiting.reason)

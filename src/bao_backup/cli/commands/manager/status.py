@@ -23,6 +23,7 @@ from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.state import TargetState, state_of, targets_of
+from bao_backup.core.reconcile.backup.pending_pods import pending_pods
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.core.values import Value
@@ -279,6 +280,8 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
     why = [f"{each.code}: {each.message}" for each in findings]
     if activity and not any(activity in each for each in why):
         why.insert(0, activity)
+    if pending := pending_pods(status):
+        why.insert(0, f"{pending.reason}: {pending.message}")
     # The document allows these on purpose, so they are no findings.
     unverified = filter(None, map(status.condition, ("StoreVerified", "ServerVerified")))
     why += [each.message.partition(" (")[0] for each in unverified if each.status == "False"]

@@ -17,7 +17,7 @@ from bao_backup.core.catalog.names import check_digits, check_run_name
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import CheckAttempt
 from bao_backup.core.errors.base import InternalError, InterruptedRunError
-from bao_backup.core.reconcile.backup.observed import Observed, RunState, StartTask
+from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState, StartTask
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result
 
@@ -26,6 +26,7 @@ CONDITION = "ConfigurationProven"
 LOST_AFTER = timedelta(minutes=5)
 #: With one of these exit codes the check itself failed: it proves nothing about the configuration.
 _INCONCLUSIVE = (InterruptedRunError.exit_code, InternalError.exit_code)
+_RUNNING = Blocked(reason="CheckRunning", message="a check is under way")
 
 
 def settle_check(current: Round) -> None:
@@ -50,8 +51,12 @@ def _start_or_follow(current: Round, document: OpenBaoCluster) -> None:
         return
     if document.spec.paused or observed.stopping or not observed.room:
         return
-    current.set_condition(CONDITION, "Unknown", "CheckRunning", "a check is under way")
+    _set_under_way(current, _RUNNING)
     _start(current, digits, "")
+
+
+def _set_under_way(current: Round, state: Blocked) -> None:
+    current.set_condition(CONDITION, "Unknown", state.reason, state.message)
 
 
 def _start(current: Round, digits: str, target: str) -> None:
@@ -70,6 +75,7 @@ def _task_of(current: Round, check: CheckAttempt) -> StartTask:
 def _follow(current: Round, check: CheckAttempt, document: OpenBaoCluster) -> None:
     run = next((run for run in current.observed.task_runs if run.name == check.name), None)
     if run is not None and run.state is RunState.UNFINISHED:
+        _set_under_way(current, run.cannot_start or _RUNNING)
         return
     if run is None and current.now < check.accepted + LOST_AFTER:
         current.act(_task_of(current, check))

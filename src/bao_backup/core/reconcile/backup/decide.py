@@ -42,6 +42,7 @@ from bao_backup.core.reconcile.backup.observed import (
     StartTask,
 )
 from bao_backup.core.reconcile.backup.operation_lock import lock_in_force
+from bao_backup.core.reconcile.backup.pending_pods import report_pending_pods
 from bao_backup.core.reconcile.backup.preflight import HEALTH_UNKNOWN, describe_problems, preflight
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_ended import settle_runs
@@ -63,6 +64,7 @@ def decide(observed: Observed, now: datetime) -> BackupDecision:
     _settle_request(current)
     current.change(observed_generation=observed.generation)
     settle_runs(current)
+    report_pending_pods(current)
     correct_clock(current)
     _delete_restore_runs(current)
     report_document(current)
@@ -148,6 +150,7 @@ def _start(current: Round, due: DueRun) -> None:
         last_attempt_time=current.now,
     )
     if due.request:
+        _warn_of_repeated_request(current, due.request)
         accepted = accepted_requests(current, due.request)
         current.change(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
         current.report("BackupManualTriggerAccepted", f"requested by {due.request!r}")
@@ -159,6 +162,17 @@ def _start(current: Round, due: DueRun) -> None:
 
 
 # --- requests, restores, the lock --------------------------------------------------------------
+
+
+def _warn_of_repeated_request(current: Round, request: str) -> None:
+    """The manager removes the annotation, so a tool that syncs from Git puts the same value back."""
+    if request == current.status.last_handled_manual_trigger:
+        message = (
+            f"{request!r} also requested the previous manual backup; if the annotation trigger-backup is kept"
+            " in Git, remove it there: every sync starts a backup, and with retention.maxCount these replace"
+            " the older ones"
+        )
+        current.report("TriggerRepeated", message, warning=True)
 
 
 def _settle_request(current: Round) -> None:

@@ -34,6 +34,13 @@ class Gate(StrEnum):
     ENDED = "Ended"
 
 
+class Blocked(Value, frozen=True, kw_only=True):
+    """Why no run starts now."""
+
+    reason: str
+    message: str
+
+
 class Run(Value, frozen=True, kw_only=True):
     """One attempt to fill a slot, as its Job or child process shows it."""
 
@@ -49,6 +56,8 @@ class Run(Value, frozen=True, kw_only=True):
     held: bool = False
     #: Whether somebody suspended a released restore. It does not end by itself.
     suspended: bool = False
+    #: Why the pod of an unfinished run does not start, if Kubernetes knows. That may still change.
+    cannot_start: Blocked | None = None
 
 
 class Health(Value, frozen=True, kw_only=True):
@@ -58,13 +67,6 @@ class Health(Value, frozen=True, kw_only=True):
     #: A reason for machines, and the words for people, when not ready.
     reason: str = ""
     message: str = ""
-
-
-class Blocked(Value, frozen=True, kw_only=True):
-    """Why no run starts now."""
-
-    reason: str
-    message: str
 
 
 class UnfinishedRestore(Value, frozen=True, kw_only=True):

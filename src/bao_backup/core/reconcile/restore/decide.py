@@ -18,6 +18,7 @@ from bao_backup.core.documents.restore import FINAL_PHASES, OpenBaoRestore, Rest
 from bao_backup.core.documents.status import Condition, OperationLock, conditions_with
 from bao_backup.core.reconcile.backup.observed import Blocked, DeleteRun, RecordEvent, Run, RunState
 from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_run_unfinished
+from bao_backup.core.reconcile.backup.pending_pods import cannot_start_event
 from bao_backup.core.reconcile.backup.preflight import describe_problems
 from bao_backup.core.reconcile.restore.observed import (
     DiscardRun,
@@ -227,25 +228,31 @@ def _follow(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDecisi
     if observed.cluster is not None and lock is None:
         lock = _our_lock(observed, now)  # somebody removed the lock
     actions: tuple[RestoreAction, ...] = ()
-    wake, words = None, f"the run {run.name} is under way"
+    wake, reason, words = None, "", f"the run {run.name} is under way"
     if run.held and lock is not None and lock.holder == restore_holder(observed.name):
         actions, wake = (ReleaseRun(name=run.name, uid=run.uid),), now + REQUEUE_AFTER_ACTION
     elif run.held:
         wake, words = now + REQUEUE_AFTER, f"the run {run.name} waits for the cluster's operation lock"
     elif run.suspended:
         words = f"the Job {run.name} was suspended{_SUSPENDED_MESSAGE}"
+    elif run.cannot_start is not None:
+        reason, words = run.cannot_start.reason, run.cannot_start.message
     status = replace(
         observed.status,
         phase=RestorePhase.RUNNING,
         start_time=observed.status.start_time or now,
         run_uid=observed.status.run_uid or run.uid,
-        reason="",
+        reason=reason,
         message=words,
     )
-    known = observed.status.phase is RestorePhase.RUNNING
+    events: tuple[RecordEvent, ...] = ()
+    if observed.status.phase is not RestorePhase.RUNNING:
+        events += (RecordEvent(reason="RestoreStarted", message=run.name),)
+    if reason not in {"", observed.status.reason}:
+        events += (cannot_start_event(Blocked(reason=reason, message=words)),)
     return RestoreDecision(
         status=_not_complete(observed, status, "RestoreRunning", now),
-        events=() if known else (RecordEvent(reason="RestoreStarted", message=run.name),),
+        events=events,
         lock=lock,
         actions=actions,
         wake=wake,
