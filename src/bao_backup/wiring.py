@@ -30,9 +30,10 @@ from bao_backup.ports import Bao, Store
 from bao_backup.signals import acknowledge_interrupt
 from bao_backup.user_input import read_text
 
-if TYPE_CHECKING:  # only drills load them
+if TYPE_CHECKING:  # only drills and restores load them
     from bao_backup.core.drill.server_choice import Release
     from bao_backup.ports.drill import IsolatedServer, ServerSetup
+    from bao_backup.ports.new_servers import NewServers
 
 
 def store_of(settings: RunSettings, environment: Mapping[str, str] | None = None) -> Store:
@@ -166,6 +167,13 @@ def connect(settings: ServerAccess) -> Bao:
     if auth.method is AuthMethod.TOKEN and auth.file and os.path.isdir(auth.file):
         auth = replace(auth, file=str(Path(auth.file) / "token"))
     return HttpBao(replace(settings, auth=auth), prove_identity=prove_identity)
+
+
+def connect_to_new(settings: ServerAccess) -> NewServers:
+    """The connection to servers that are not initialised. It uses no login."""
+    from bao_backup.adapters.openbao.new_servers import HttpNewServers
+
+    return HttpNewServers(settings)
 
 
 def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedServer, ServerSetup]:

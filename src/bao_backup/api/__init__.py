@@ -27,6 +27,7 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.recovery.history import ChangeKind, SecretChange, UnopenedBackup
 from bao_backup.core.recovery.plan import Action as RestoreAction
 from bao_backup.core.recovery.plan import Step as RestoreStep
+from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.snapshot.contents import Contents
@@ -43,11 +44,13 @@ __all__ = [
     "ChangeKind",
     "CheckLine",
     "CheckReport",
+    "CompletedInit",
     "CompletedRestore",
     "Contents",
     "DrillLevel",
     "DrillResult",
     "History",
+    "InitProposal",
     "InterruptedRunError",
     "Keys",
     "LineState",

@@ -18,7 +18,7 @@ from bao_backup.api.drills import Keys, drill
 from bao_backup.api.files import paths_of
 from bao_backup.api.history import find_changes
 from bao_backup.api.operation import OnProgress, operation
-from bao_backup.api.restores import restore_cluster
+from bao_backup.api.restores import key_check, restore_cluster
 from bao_backup.api.secrets import OpenBackup
 from bao_backup.api.server import Server, access_of
 from bao_backup.api.targets import ClusterTargets, OpenPlace, ProgramAdvice
@@ -35,6 +35,7 @@ from bao_backup.core.documents.recipient_lists import read_recipients
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.drill.result import DrillResult
+from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result, RetentionOutcome
@@ -57,6 +58,7 @@ from bao_backup.flows.catalog.replaced_cluster import find_replacement
 from bao_backup.flows.catalog.scrub import ScrubOutcome
 from bao_backup.flows.catalog.stand_ins import Copies
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
+from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Reporter
 from bao_backup.wiring import identities_in, read_trusted_keys, store_of_location, trusted_keys_of
@@ -271,6 +273,52 @@ class Catalogue:
         Raises BaoBackupError. With exit code 9, it is not known whether the server took the snapshot: do not
         send it again, but use `bao-backup restore --find-out`.
         """
+        return self._restore(key, server, confirm, progress, force=force, safety_backup=safety_backup)
+
+    def initialize(
+        self,
+        key: str,
+        server: Server,
+        *,
+        confirm: Callable[[InitProposal], bool],
+        unseal_keys: Path | None = None,
+        progress: OnProgress | None = None,
+    ) -> CompletedInit:
+        """Restore a backup into new servers, none of which is initialised. It needs no login.
+
+        Args:
+            key: a full key, a part of it, or "latest".
+            server: the new servers. The first one that answers gets the backup, and the others join it.
+            confirm: gets the verified backup and the servers. Unless it returns True, nothing is changed.
+            unseal_keys: a file or a folder with the keys from the time of the backup. Without it, a server
+                with a Shamir seal waits for them afterwards.
+            progress: receives the progress.
+
+        Raises BaoBackupError. Its hint says which state the server is in, and what to do.
+        """
+        done = self._restore(
+            key,
+            server,
+            lambda proposal: isinstance(proposal, InitProposal) and confirm(proposal),
+            progress,
+            initialize=True,
+            check_keys=key_check(unseal_keys),
+        )
+        assert isinstance(done, CompletedInit)  # noqa: S101 - the settings ask for it
+        return done
+
+    def _restore(
+        self,
+        key: str,
+        server: Server,
+        confirm: Callable[[Proposal], bool],
+        progress: OnProgress | None,
+        *,
+        force: bool = False,
+        safety_backup: bool = False,
+        initialize: bool = False,
+        check_keys: CheckKeys | None = None,
+    ) -> CompletedRestore:
         bao = access_of(server)
         target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, by_name=False)
         others = self._targets.other_sources
@@ -285,12 +333,13 @@ class Catalogue:
                 other_sources=others,
                 unattended=bool(others),
                 force=force,
+                initialize=initialize,
                 safety=self._location if safety_backup else None,
                 identities=self._identity_files,
                 trusted_keys=self._trusted_keys,
             )
 
-        ports = RestorePorts(store=self._targets.store_at, advice=ProgramAdvice())
+        ports = RestorePorts(store=self._targets.store_at, advice=ProgramAdvice(), check_keys=check_keys)
         return restore_cluster(target, settings, self._environment, confirm, progress, ports)
 
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:

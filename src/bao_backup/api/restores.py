@@ -4,18 +4,31 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
+from bao_backup.api.drills import Keys, source_of
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.executor.keys.for_servers import check_unseal_keys
 from bao_backup.executor.restore import RestorePorts, execute_restore
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.managers.folders import default_state
+from bao_backup.terminal.progress import LogReporter
+
+
+def key_check(unseal_keys: Path | None) -> CheckKeys | None:
+    """Reads the unseal keys in this file or folder, and checks them against a backup."""
+    if unseal_keys is None:
+        return None
+    return partial(check_unseal_keys, source_of(Keys(unseal_keys=unseal_keys)).unseal_keys, LogReporter())
 
 
 def restore_cluster(

@@ -17,21 +17,32 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
-from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed, restored
 from bao_backup.executor.frame import run_framed
-from bao_backup.executor.sources import locate, naming_unmounted
+from bao_backup.executor.initialize import execute_init, former_servers
+from bao_backup.executor.sources import LocatedRestore, locate, naming_unmounted
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.read import Readable
+from bao_backup.flows.restore.initialize import CheckKeys, InitFlow
 from bao_backup.flows.restore.run import RestoreFlow
 from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
-from bao_backup.wiring import connect, identities_in, signing_key_of, store_of_location, trusted_keys_of
+from bao_backup.ports.new_servers import NewServers
+from bao_backup.wiring import (
+    connect,
+    connect_to_new,
+    identities_in,
+    signing_key_of,
+    store_of_location,
+    trusted_keys_of,
+)
 
 
 class RestorePorts(NamedTuple):
@@ -46,6 +57,9 @@ class RestorePorts(NamedTuple):
     advice: Advice = DocumentAdvice()
     #: Puts the messages of `run_restore` into the terms of whoever asked for it.
     reword: Callable[[str], str] = str
+    #: For a restore that initialises the server: the servers, and the unseal keys if any are given.
+    new_servers: Callable[[ServerAccess], NewServers] = connect_to_new
+    check_keys: CheckKeys | None = None
 
 
 class RestoreOutcome(NamedTuple):
@@ -60,7 +74,9 @@ class RestoreOutcome(NamedTuple):
     @property
     def may_be_new(self) -> bool:
         """Whether the server may have the snapshot's data."""
-        return self.error is None or isinstance(self.error, RestoreSealedError | RestoreUnknownError)
+        return self.error is None or isinstance(
+            self.error, RestoreSealedError | NodesNotJoinedError | RestoreUnknownError
+        )
 
     def reworded(self, reword: Callable[[str], str]) -> RestoreOutcome:
         """The outcome with its message, its warnings and its error in other terms."""
@@ -128,6 +144,9 @@ def execute_restore(
         )
     settings = located.settings
     source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
+    if settings.initialize:
+        init_flow = _init_flow(located, source, context, ports)
+        return RestoreOutcome(*execute_init(settings, init_flow, context, agree, hold))
     flow = RestoreFlow(
         settings,
         bao=ports.bao(settings.bao),
@@ -164,6 +183,31 @@ def execute_restore(
         )
         return RestoreOutcome(replace(result, target=located.safety_target), known)
     return RestoreOutcome(replace(restored(done), target=located.safety_target), restored=done)
+
+
+def _init_flow(
+    located: LocatedRestore, store: Readable, context: RunContext, ports: RestorePorts
+) -> InitFlow:
+    settings = located.settings
+    former = former_servers(settings)
+    source = BackupSource(
+        settings,
+        store,
+        context,
+        trusted=trusted_keys_of(settings.trusted_keys),
+        copies=located.copies,
+        advice=ports.advice,
+    )
+    return InitFlow(
+        settings,
+        servers=ports.new_servers(settings.bao),
+        former=ports.new_servers(former) if former else None,
+        source=source,
+        check_keys=ports.check_keys,
+        context=context,
+        retry=ports.retry or RestoreRetryPolicy(),
+        lookup_warnings=located.warnings,
+    )
 
 
 def _carry_out(

@@ -269,14 +269,19 @@ def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
 
 
 def _trust_files(name: str, doing: str) -> ssl.SSLContext:
-    """`name` is a file, a pipe, or a folder as BAO_CAPATH names one."""
+    certificates = read_authorities(name, doing)
+    if Path(name).is_file():
+        with suppress(ssl.SSLError):  # OpenSSL reads more kinds of PEM from a file, but no UTF-16
+            return ssl.create_default_context(cafile=name)
+    return ssl.create_default_context(cadata=certificates)
+
+
+def read_authorities(name: str, doing: str) -> str:
+    """The text of a CA file, a pipe, or a folder as BAO_CAPATH names one."""
     path = Path(name)
     files = sorted(file for file in path.iterdir() if file.is_file()) if os.path.isdir(path) else [name]
     texts = [read_text(file, doing, limit=LIST).encode("ascii", "ignore").decode() for file in files]
-    if path.is_file():
-        with suppress(ssl.SSLError):  # OpenSSL reads more kinds of PEM from a file, but no UTF-16
-            return ssl.create_default_context(cafile=path)
-    return ssl.create_default_context(cadata="\n".join(["", *texts, ""]))
+    return "\n".join(["", *texts, ""])
 
 
 def explain(error: OSError | http.client.HTTPException, seconds: float) -> str:  # noqa: PLR0911 - a table

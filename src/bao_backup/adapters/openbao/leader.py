@@ -62,7 +62,7 @@ def find_leader(
     """
     answers: list[HealthAnswer] = []
     search = _Search(endpoints, settings, context, {NodeState.STANDBY})
-    for answer in _ask_all(endpoints, settings, resolve, search.ask, 3 * settings.connect_seconds):
+    for answer in ask_all(endpoints, settings, resolve, search.ask, 3 * settings.connect_seconds):
         if answer.leader is not None:
             return answer.leader
         answers.append(answer)
@@ -157,7 +157,7 @@ def find_nodes(
     """Ask every address, and each of its IP addresses, for its state. Sorted like the addresses."""
     search = _Search(endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
     # Two calls for each node. `find_leader` usually needs only one.
-    answers = list(_ask_all(endpoints, settings, resolve, search.ask, 5 * settings.connect_seconds))
+    answers = list(ask_all(endpoints, settings, resolve, search.ask, 5 * settings.connect_seconds))
     answers.sort(key=lambda answer: (endpoints.index(answer.address.endpoint), answer.address.ip))
     return tuple(
         Node(
@@ -185,7 +185,7 @@ def count_leader_once(nodes: Sequence[Node], balancers: Container[str]) -> tuple
     )
 
 
-def _ask_all(
+def ask_all(
     endpoints: Sequence[Endpoint], settings: ServerAccess, resolve: Resolve, ask: _Ask, timeout: float
 ) -> Iterator[HealthAnswer]:
     """Yield the results as they arrive. Addresses without one after `timeout` seconds are unreachable.

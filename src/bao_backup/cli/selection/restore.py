@@ -11,7 +11,12 @@ from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
 from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
-from bao_backup.cli.selection.server import ServerOptions, client_certificate, select_server
+from bao_backup.cli.selection.server import (
+    ServerOptions,
+    client_certificate,
+    select_connection,
+    select_server,
+)
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment
@@ -74,6 +79,10 @@ class RestoreChoice:
     cluster_id: str = ""
     #: On Kubernetes: the Secret with the identities.
     identity_secret: str = ""
+    #: Whether the servers are new, and the restore initialises one.
+    initialize: bool = False
+    #: With `initialize`: the files and folders with the backup's unseal keys, or "-".
+    unseal_keys: tuple[str, ...] = ()
 
 
 def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
@@ -93,7 +102,7 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
         settings = _by_document(source, source.config, choice)
     else:
         settings = _without_document(with_variable(source), choice)
-    return replace(settings, identities=tuple(map(str, source.identity_files)))
+    return replace(settings, identities=tuple(map(str, source.identity_files)), initialize=choice.initialize)
 
 
 def _is_without_document(source: ClusterSelection) -> bool:
@@ -108,18 +117,26 @@ def with_server_of_shell(source: ClusterSelection, choice: RestoreChoice) -> Res
     if not _is_without_document(source):
         return choice
     options = ServerOptions(choice.to, choice.ca_file, choice.server_name, choice.token_file)
+    if choice.initialize:  # it needs no login
+        return _with_connection(choice, select_connection(options, os.environ))
     selected = select_server(options, os.environ, Path.home())
     if selected is None:
         return choice
-    server, connection = selected.settings, selected.settings.connection
+    server = selected.settings
+    return dataclasses.replace(
+        _with_connection(choice, server.connection),
+        token_file=Path(server.auth.file) if server.auth.file else None,
+        token_variable=server.token_variable,
+        token_helper=server.token_helper,
+    )
+
+
+def _with_connection(choice: RestoreChoice, connection: ConnectionSpec) -> RestoreChoice:
     return dataclasses.replace(
         choice,
         to=connection.addresses,
         ca_file=Path(connection.ca_file) if connection.ca_file else None,
         server_name=connection.server_name,
-        token_file=Path(server.auth.file) if server.auth.file else None,
-        token_variable=server.token_variable,
-        token_helper=server.token_helper,
     )
 
 
@@ -134,6 +151,21 @@ def check_choice(choice: RestoreChoice) -> None:
     for address in choice.to:
         parse_address(address)
     deadline_of(choice)
+    _check_init(choice)
+
+
+def _check_init(choice: RestoreChoice) -> None:
+    if choice.unseal_keys and not choice.initialize:
+        hint = "add --init if the servers are new; otherwise leave --unseal-keys out"
+        raise ConfigurationError(DOING, "--unseal-keys is only for --init", hint=hint)
+    of_running = {
+        "--token-file": choice.token_file,
+        "--accept-other-keys": choice.accept_other_keys,
+        "--follow-leader": choice.follow_leader,
+    }
+    if choice.initialize and (names := [name for name, value in of_running.items() if value]):
+        why = f"--init is for new servers, which have no login, keys or leader, and {names[0]} is given"
+        raise ConfigurationError(DOING, why, hint=f"leave {names[0]} out")
 
 
 def deadline_of(choice: RestoreChoice) -> timedelta:
@@ -172,6 +204,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
             secrets_beside(config, source.secrets),
         )
         run = settings_from_document(document, secrets)
+        former = _former_addresses(written, secrets, choice)
     own = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
     place = own
     if source.target is not None:
@@ -196,11 +229,20 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
         follow_leader=choice.follow_leader,
+        former_addresses=former,
         safety=own if choice.safety else None,
         signing_key=signing_file_of(run) if choice.safety else "",
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=deadline_of(choice).total_seconds(),
     )
+
+
+def _former_addresses(document: OpenBaoCluster, secrets: str, choice: RestoreChoice) -> tuple[str, ...]:
+    """The document's addresses that --to replaces, for --init."""
+    if not (choice.initialize and choice.to) or document.spec.connection is None:
+        return ()
+    addresses = settings_from_document(document, secrets).bao.connection.addresses
+    return tuple(address for address in addresses if address not in choice.to)
 
 
 def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> tuple[OtherSource, ...]:

@@ -1,7 +1,7 @@
 """Errors that only a restore raises.
 
-After each of them but RestoreSealedError and RestoreUnknownError, the server still has the data from before
-the restore.
+After each of them but RestoreSealedError, NodesNotJoinedError and RestoreUnknownError, the server does not
+have the backup's data.
 """
 
 from __future__ import annotations
@@ -104,6 +104,30 @@ class RestoreSealedError(RestoreError):
         "has another seal, configure that first); do not restore again; if bao status still shows the shares "
         "and threshold of before, the server did not apply the snapshot: its log says why"
     )
+
+
+class AlreadyInitializedError(RestoreError):
+    """A server of the cluster is initialised, so a restore that initialises another could split it."""
+
+    reason = "AlreadyInitialized"
+    default_hint = (
+        "nothing was changed; if that cluster is alive, let new nodes join it, or restore into it without "
+        "--init; if its data is of no use, stop its servers and empty their data folders"
+    )
+
+
+class InitIncompleteError(RestoreError):
+    """A new server was initialised with throwaway keys, and has not got the backup."""
+
+    reason = "InitIncomplete"
+    default_hint = "stop the new servers, empty their data folders, start them, and restore again"
+
+
+class NodesNotJoinedError(RestoreError):
+    """A new server serves the backup, and other nodes have not joined it."""
+
+    reason = "NodesNotJoined"
+    default_hint = "do not restore again; let the other nodes join, and unseal them"
 
 
 class BackupUnexpectedError(VerificationError):

@@ -102,7 +102,7 @@ def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
     """The same error, with a better hint if the nodes are sealed or uninitialised."""
     states = {node.state for node in nodes} - {NodeState.UNREACHABLE}
     if states and states <= {NodeState.NOT_INITIALISED}:
-        hint = "initialise one server and unseal it, then restore into it with force: true (--force)"
+        hint = "the servers are new: restore into them with initialize: true (--init)"
     elif states and states <= {NodeState.SEALED, NodeState.NOT_INITIALISED}:
         hint = "unseal the cluster first: only an active server takes a snapshot"
     else:

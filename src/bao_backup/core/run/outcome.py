@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
 from bao_backup.core.schedule.expiry import Expiry
-from bao_backup.core.server.nodes import StaleStandbys
+from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.values import Moment, Value
 
 #: The start of a "warning" that only says what a check does not cover. Nobody is alerted by it.
@@ -70,6 +70,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     raft_index: int = 0
     raft_term: int = 0
     server_version: str = ""
+    #: For a restore that initialised the server: "OpenBao" or "Vault". Empty if it is unknown.
+    server_product: str = ""
     cluster_id: str = ""
     verification: VerifyLevel | None = None
     retention: RetentionOutcome | None = None
@@ -99,6 +101,9 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     stale_standbys: StaleStandbys | None = None
     #: For a restore that initialised the server: whether it has the backup, and waits for its unseal keys.
     awaiting_keys: bool = False
+    #: For such a restore: the server that got the backup, and whether the servers need a restart.
+    restored_node: Standby | None = None
+    restart_required: bool = False
     #: For such a restore: what a person must do before all nodes serve the data. Empty: nothing.
     next_step: str = ""
     #: For a drill: the measured recovery time.

@@ -13,11 +13,12 @@ from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
-from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
+from bao_backup.core.run.outcome import NOT_CHECKED, Outcome, Result, RetentionOutcome
 from bao_backup.core.server.nodes import StaleStandbys
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
 
 if TYPE_CHECKING:  # only restores load it
+    from bao_backup.core.restore.initialization import CompletedInit
     from bao_backup.core.restore.proposal import CompletedRestore
 
 T = TypeVar("T")
@@ -108,6 +109,22 @@ def restored(done: CompletedRestore) -> Result:
     )
 
 
+def initialized(done: CompletedInit, *, in_job: bool) -> Result:
+    """The result of a successful restore into new servers. The manager of a Job words the next steps."""
+    return replace(
+        restored(done),
+        reason="RestoreAwaitingKeys" if done.awaiting_keys else "RestoreSucceeded",
+        message="; ".join((done.headline, *(() if in_job else done.next_steps))),
+        server_product=done.leader.product,
+        cluster_id=done.leader.cluster_id,
+        warnings=(*done.warnings, *(NOT_CHECKED + what for what in done.not_checked)),
+        awaiting_keys=done.awaiting_keys,
+        restored_node=done.node,
+        restart_required=done.restart_required,
+        next_step="; ".join(done.next_steps),
+    )
+
+
 def failed(  # noqa: PLR0913 - fields of the result that are not in the error
     error: BaoBackupError,
     *,
@@ -190,6 +207,7 @@ def _shortened(result: Result, room: _Room) -> Result:
         reason=_cut(result.reason, _LONGEST_NAME),
         message=_cut(result.message, room.message),
         next_step=_cut(result.next_step, room.message // 2),
+        restored_node=result.restored_node if room.lines else None,
         key=_whole_key(result.key),
         safety_key=_whole_key(result.safety_key),
         location=result.location if _size(result.location) <= room.line else "",
@@ -197,6 +215,7 @@ def _shortened(result: Result, room: _Room) -> Result:
         forked=_cut(result.forked, room.line),
         sha256=_cut(result.sha256, _LONGEST_NAME),
         server_version=_cut(result.server_version, _LONGEST_NAME),
+        server_product=_cut(result.server_product, _LONGEST_NAME),
         cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _LONGEST_NAME else "",
         by=_cut(result.by, _LONGEST_NAME),
         retention=retention,

@@ -40,6 +40,8 @@ class GivenShares:
         self._reporter = reporter
         self._read: list[bytes | KeysUnusableError] | None = None
         self._typed: list[bytes] = []
+        #: As many right keys as the last opened seal needs.
+        self.needed: tuple[bytes, ...] = ()
 
     def open(
         self, seal: Seal, blobs: Sequence[SealBlob], *, ask_again: bool = True
@@ -77,7 +79,11 @@ class GivenShares:
             raise malformed or error from None
         if found is None and malformed is not None:
             raise malformed
-        return None if found is None else (LocalSealKey([found[0]], self._aes), found[1])
+        if found is None:
+            return None
+        key, check = found
+        self.needed = tuple(shares[position - 1] for position in check.right[: seal.threshold])
+        return LocalSealKey([key], self._aes), check
 
     def _ask(self, first: int, threshold: int) -> list[bytes]:
         last = max(first, threshold)

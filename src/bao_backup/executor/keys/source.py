@@ -135,7 +135,7 @@ class KeySource:
                 refused.update(blobs[-1:])
                 with unless_damaged(source, *_MAY_BE_DAMAGE):
                     raise
-            opened.key_checks = tuple(checks)
+            opened.key_checks, opened.shares = tuple(checks), root.needed
             return opened
 
         return unseal_one

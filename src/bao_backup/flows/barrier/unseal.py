@@ -47,6 +47,8 @@ class Unsealed:
         self.namespaces: dict[str, OpenNamespace] = {}
         #: The result for each given key, where a seal has several.
         self.key_checks: tuple[KeyCheck, ...] = ()
+        #: Of a Shamir seal: as many of the right unseal keys as a server needs.
+        self.shares: tuple[bytes, ...] = ()
 
 
 def read_barrier(source: SnapshotSource) -> SealedBarrier:

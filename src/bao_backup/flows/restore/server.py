@@ -30,6 +30,15 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     #: state. A slow disk needs much more than the idle machine of docs/explanation/benchmarks.md.
     settle_wait: float = 600.0
     settle_wait_per_gib: float = 300.0
+    #: The time for new nodes to join a restored leader, with `settle_wait_per_gib` on top. With an automatic
+    #: seal it is shorter, since a node may stay sealed until the leader is restarted.
+    join_wait: float = 90.0
+    automatic_join_wait: float = 15.0
+
+    def joining(self, size: int, *, automatic: bool) -> float:
+        """The time to wait for new nodes to join, from the size of the snapshot's state in bytes."""
+        least = self.automatic_join_wait if automatic else self.join_wait
+        return least + self.settle_wait_per_gib * size / GIB
 
     def settling(self, size: int) -> float:
         """The time to wait for a settled leader, from the size of the snapshot's state in bytes."""

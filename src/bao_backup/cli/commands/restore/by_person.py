@@ -7,11 +7,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
+from bao_backup.cli.commands.restore.init_text import init_done_in_words, init_proposal_in_words
 from bao_backup.cli.commands.restore.order import RestoreOrder
 from bao_backup.cli.commands.restore.text import (
     done_in_words,
@@ -33,6 +35,7 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
+from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.restore import RestoreOutcome
@@ -40,6 +43,7 @@ from bao_backup.file_names import shown_name
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice
 from bao_backup.flows.catalog.find import LATEST
+from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
@@ -63,6 +67,13 @@ class PersonOrder(RestoreOrder):
     @property
     def advice(self) -> Advice:
         return advice_for(self.source)
+
+    def key_check(self, reporter: ScopedReporter) -> CheckKeys | None:
+        if not self.choice.unseal_keys:
+            return None
+        from bao_backup.executor.keys.for_servers import check_unseal_keys
+
+        return partial(check_unseal_keys, self.choice.unseal_keys, reporter)
 
     def load(self) -> RestoreSettings:
         check_choice(self.choice)
@@ -94,7 +105,13 @@ class PersonOrder(RestoreOrder):
     def agree(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
         stop.raise_if_cancelled()
         self.proposal = proposal
-        for line in proposal_in_words(proposal, datetime.now(UTC)):
+        now = datetime.now(UTC)
+        lines = (
+            init_proposal_in_words(proposal, now)
+            if isinstance(proposal, InitProposal)
+            else proposal_in_words(proposal, now)
+        )
+        for line in lines:
             reporter.report(line)
         if self.yes:
             return
@@ -128,6 +145,9 @@ class PersonOrder(RestoreOrder):
         safety_key, error = ended.result.safety_key, ended.error
         if self.settings is None:
             return []
+        if self.choice.initialize:  # its errors say the server's state themselves
+            done = ended.restored
+            return init_done_in_words(done) if isinstance(done, CompletedInit) else self._other_target(error)
         back: list[str] = []
         if safety_key:
             state = str(self.state) if self.state_given else ""

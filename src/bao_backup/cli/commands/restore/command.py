@@ -20,6 +20,7 @@ from bao_backup.cli.selection.server import allow_insecure_option
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.settings import VARIABLE
+from bao_backup.core.run.outcome import NOT_CHECKED
 from bao_backup.executor.restore import RestoreOutcome, RestorePorts, run_restore
 from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.terminal.output import (
@@ -48,8 +49,12 @@ Examples:
 On Kubernetes, the manager restores it:
   bao-backup restore --kubernetes --cluster production/vault --latest
 \b
-Without a document, into the server of BAO_ADDR, or into a new server that was
-initialised and unsealed:
+Into new servers that are not initialised, after the cluster was lost:
+  bao-backup restore --target s3://backups/team-a --latest --init \\
+    --to https://vault-0:8200 --to https://vault-1:8200 --unseal-keys -
+\b
+Without a document, into the server of BAO_ADDR, or into another server that
+is initialised and unsealed:
   bao-backup restore --target s3://backups/team-a --latest
   bao-backup restore --target s3://backups/team-a --credentials keys \\
     --latest --force --to https://new.example:8200 --ca-file ca.crt \\
@@ -112,6 +117,20 @@ def _options(command: Any) -> Any:
             type=file,
             help="File with the token. Default: the document's login; without a document BAO_TOKEN, or the"
             " token of `bao login`.",
+        ),
+        click.option(
+            "--init",
+            "initialize",
+            is_flag=True,
+            help="The servers are new: initialise the first one, restore into it, and let the others join."
+            " Needs no login. Refused if any server is initialised.",
+        ),
+        click.option(
+            "--unseal-keys",
+            metavar="FILE|-",
+            multiple=True,
+            help="With --init: file or folder with the unseal keys from the time of the backup; - asks for"
+            " them. Repeatable. Without it, the server waits for them.",
         ),
         click.option(
             "--force",
@@ -202,6 +221,9 @@ def restore_command(
     output, result = given["output"], given["result"]
     check_empty(_DOING, given)
     if given["find_out"] or given["former"]:
+        if given["initialize"] or given["unseal_keys"]:
+            why = "--find-out restores nothing, and takes neither --init nor --unseal-keys"
+            raise ConfigurationError(_DOING, why, hint="leave them out")
         there = load("bao_backup.cli.commands.restore.find_out")
         there.find_out(source, manager, _choice(given), given, output)
         return 0
@@ -232,12 +254,14 @@ def _run(
             reporter=reporter,
             agree=lambda proposal, stop: order.agree(proposal, stop, reporter),
             hold=order.hold,
-            ports=RestorePorts(retry=retry, advice=order.advice, reword=order.reword),
+            ports=RestorePorts(
+                retry=retry, advice=order.advice, reword=order.reword, check_keys=order.key_check(reporter)
+            ),
             last=True,
         )
     for warning in (*ended.result.warnings, *order.record(ended)):
         if warning not in order.seen:
-            print_message(f"warning: {warning}")
+            print_message(warning if warning.startswith(NOT_CHECKED) else f"warning: {warning}")
     lines = order.ending(ended)
     if ended.error is not None:
         told = f"next: {ended.error.hint}" in lines
@@ -292,9 +316,11 @@ def _choice(given: dict[str, Any]) -> RestoreChoice:
         follow_leader=given["follow_leader"],
         allow_insecure=given["allow_insecure"],
         deadline=given["deadline"],
-        safety=not given["no_safety_backup"],
+        safety=not (given["no_safety_backup"] or given["initialize"]),
         sha256=given["expect_sha256"],
         version=given["expect_version"],
         cluster_id=given["expect_cluster_id"],
         identity_secret=given["identity_secret"],
+        initialize=given["initialize"],
+        unseal_keys=given["unseal_keys"],
     )

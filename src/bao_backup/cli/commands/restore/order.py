@@ -13,6 +13,7 @@ from bao_backup.core.restore.terms import as_fields
 from bao_backup.executor.restore import RestoreOutcome
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
+from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.terminal.warnings import collecting_warnings
 
@@ -39,6 +40,10 @@ class RestoreOrder(ABC):
     def record(self, ended: RestoreOutcome) -> Sequence[str]:  # noqa: ARG002
         """Leave the warnings with the manager, unless it reads the result. Returns what went wrong."""
         return ()
+
+    def key_check(self, reporter: ScopedReporter) -> CheckKeys | None:  # noqa: ARG002
+        """Reads and checks the unseal keys for new servers. None if none are given."""
+        return None
 
     @abstractmethod
     def load(self) -> RestoreSettings:

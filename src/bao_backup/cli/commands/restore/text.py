@@ -17,16 +17,20 @@ def proposal_in_words(proposal: Proposal, now: datetime) -> list[str]:
     """Describe the current data and the backup that would overwrite it, one fact per line."""
     return [
         "This restore overwrites everything in",
-        *(_pair(*pair) for pair in _overwritten(proposal)),
-        "with the backup",
-        *(_pair(*pair) for pair in _backup(proposal, now)),
-        *_areas(proposal),
+        *(pair_in_words(*pair) for pair in _overwritten(proposal)),
+        *backup_in_words(proposal, now),
         *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
         _first(proposal),
     ]
 
 
-def _pair(name: str, value: str) -> str:
+def backup_in_words(proposal: Proposal, now: datetime) -> list[str]:
+    """Describe the backup of a proposal, one fact per line."""
+    return ["with the backup", *(pair_in_words(*pair) for pair in _backup(proposal, now)), *_areas(proposal)]
+
+
+def pair_in_words(name: str, value: str) -> str:
+    """One fact of a proposal, as an indented line."""
     return f"  {name:<{_WIDTH}} {one_line(value)}"
 
 

@@ -1,0 +1,282 @@
+"""The ports `NewServers` and `NewNode` over HTTP: what the operator of a new server does."""
+
+from __future__ import annotations
+
+import http.client
+import re
+import ssl
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.calls import HEALTH, LEADER, Reply, call
+from bao_backup.adapters.openbao.connection import (
+    ServerAddress,
+    ServerConnection,
+    explain,
+    read_authorities,
+    tls_context,
+)
+from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
+from bao_backup.adapters.openbao.leader import Resolve, ask_all, resolve
+from bao_backup.adapters.openbao.refusals import is_unknown_token
+from bao_backup.adapters.openbao.restore import send
+from bao_backup.adapters.openbao.route import SAMPLES, sample_health
+from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.core.errors.restore import RestoreRefusedError
+from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
+from bao_backup.core.products import product_of_server
+from bao_backup.core.server.connection import parse_address
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import NodeState, Standby
+from bao_backup.core.snapshot.contents import Seal
+
+#: A server responds to `sys/init` after its first election, and to the last key after it has read its data.
+_SETUP_SECONDS = 120.0
+#: A server responds to a restore after it has checked the whole snapshot.
+_RESTORE_SECONDS = 3600.0
+_SEAL_STATUS, _UNSEAL = "/v1/sys/seal-status", "/v1/sys/unseal"
+#: How both products say that a key does not decrypt the root key. The text is that of Go's AES-GCM.
+_WRONG_KEY = "message authentication failed"
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+
+
+class _InitResponse(msgspec.Struct):
+    root_token: str
+    keys_base64: list[str] | None = None
+
+
+class _RaftServer(msgspec.Struct):
+    node_id: str
+    address: str
+    leader: bool = False
+
+
+class _RaftServers(msgspec.Struct):
+    servers: list[_RaftServer]
+
+
+class _RaftData(msgspec.Struct):
+    config: _RaftServers
+
+
+class _RaftResponse(msgspec.Struct):
+    data: _RaftData
+
+
+class HttpNewServers:
+    """The servers of `settings`, whose login is not used.
+
+    Raises ConfigurationError for an invalid address or CA file, and for plain HTTP that is not allowed.
+    """
+
+    def __init__(self, settings: ServerAccess, resolve: Resolve = resolve) -> None:
+        self._settings = settings
+        self._resolve = resolve
+        self._endpoints = settings.connection.endpoints
+        self._trust = tls_context(settings)
+
+    def survey(self) -> tuple[NodeStatus, ...]:
+        settings = self._settings
+        probe = partial(probe_health, settings=settings, context=self._trust)
+        answers = list(ask_all(self._endpoints, settings, self._resolve, probe, 3 * settings.connect_seconds))
+        answers.sort(key=lambda answer: (self._endpoints.index(answer.address.endpoint), answer.address.ip))
+        with ThreadPoolExecutor() as pool:
+            return tuple(pool.map(self._examine, answers))
+
+    def node(self, status: NodeStatus) -> HttpNewNode:
+        place = ServerAddress(parse_address(status.address), status.ip)
+        return HttpNewNode(place, self._settings, self._trust)
+
+    def _examine(self, answer: HealthAnswer) -> NodeStatus:
+        status = _status_of(answer)
+        if not answer.answered or status.tls_mismatch or status.initialized:
+            return status
+        return HttpNewNode(answer.address, self._settings, self._trust).examine(status)
+
+
+class HttpNewNode:
+    """One node. It keeps the root token of `initialize` in memory only.
+
+    Attributes:
+        token: the token that its calls send.
+    """
+
+    def __init__(self, place: ServerAddress, settings: ServerAccess, trust: ssl.SSLContext) -> None:
+        self.token = ""
+        self._place = place
+        self._settings = settings
+        self._trust = trust
+        self._connection: ServerConnection | None = None
+
+    def status(self) -> NodeStatus:
+        return _status_of(probe_health(self._place, self._settings, self._trust))
+
+    def examine(self, first: NodeStatus) -> NodeStatus:
+        """Add the facts about a node that did not say that it is initialised.
+
+        It is asked many times: behind a load balancer, an initialised node may answer next.
+        """
+        doing = f"ask {self._place} for its state"
+        try:
+            for _ in range(SAMPLES):
+                health = self._call(doing, "GET", HEALTH).decode()
+                if health.get("initialized") is True:
+                    description = first.description
+                    if first.state is NodeState.NOT_INITIALISED:
+                        description = "it is a load balancer, and one of its nodes says so"
+                    return replace(first, state=NodeState.OTHER, description=description, initialized=True)
+            if first.state is not NodeState.NOT_INITIALISED:
+                return first
+            seal = self._ask(doing, "GET", _SEAL_STATUS).decode()
+        except (LeaderLostError, RestoreRefusedError, ServerUntrustedError) as error:
+            return replace(first, state=NodeState.OTHER, description=error.why, initialized=None)
+        version = str(health.get("version") or "")
+        return replace(
+            first,
+            initialized=seal.get("initialized") is not False,
+            version=version,
+            product=product_of_server(version, health),
+            seal_type=str(seal.get("type") or ""),
+            storage_type=str(seal.get("storage_type") or ""),
+        )
+
+    def is_alone(self) -> bool:
+        replies = sample_health(self._connect, SAMPLES, {})
+        return all(reply.decode().get("initialized") is not False for reply in replies)
+
+    def initialize(self, seal: Seal) -> tuple[bytes, ...]:
+        """https://openbao.org/api-docs/system/init/ ."""
+        doing = f"initialise {self._place}"
+        shares = {"secret_shares": seal.shares, "secret_threshold": seal.threshold}
+        if seal.automatic:
+            shares = {"recovery_shares": 1, "recovery_threshold": 1}
+        reply = self._ask(doing, "PUT", "/v1/sys/init", shares, slow=True)
+        try:
+            response = msgspec.json.decode(reply.body, type=_InitResponse)
+            keys = tuple(b64decode(key) for key in response.keys_base64 or ())
+        except (msgspec.DecodeError, ValueError):
+            raise LeaderLostError(doing, "its response has no keys and no token") from None
+        self.token = response.root_token
+        return keys[: seal.threshold]
+
+    def unseal(self, keys: Sequence[bytes]) -> None:
+        """https://openbao.org/api-docs/system/unseal/ ."""
+        doing = f"unseal {self._place}"
+        if self._ask(doing, "GET", _SEAL_STATUS).decode().get("progress"):
+            self._ask(doing, "PUT", _UNSEAL, {"reset": True})
+        encoded = tuple(b64encode(key).decode() for key in keys)
+        for key in encoded:
+            reply = self._call(doing, "PUT", _UNSEAL, {"key": key}, slow=True)
+            if reply.status != 200:
+                kind = KeysRefusedError if _WRONG_KEY.encode() in reply.body else RestoreRefusedError
+                raise kind(doing, f"it answers {reply.describe(encoded)}")
+
+    def membership(self) -> Standby:
+        """https://openbao.org/api-docs/system/storage/raft/ ."""
+        doing = f"read the Raft configuration of {self._place}"
+        reply = self._ask(doing, "GET", "/v1/sys/storage/raft/configuration", login=True)
+        try:
+            servers = msgspec.json.decode(reply.body, type=_RaftResponse).data.config.servers
+        except msgspec.DecodeError:
+            servers = []
+        own = next((server for server in servers if server.leader), None)
+        if own is None:
+            raise LeaderLostError(doing, "it names no leader")
+        advertised = str(self._ask(doing, "GET", LEADER).decode().get("leader_address") or "")
+        return Standby(name=own.node_id, address=advertised, raft_address=own.address)
+
+    def load(self, chunks: Iterator[bytes], size: int) -> None:
+        send(self._connect(), self.token, chunks, size, force=True, answer_seconds=_RESTORE_SECONDS)
+
+    def knows_token(self) -> bool:
+        doing = f"look up the throwaway token at {self._place}"
+        reply = self._call(doing, "GET", "/v1/auth/token/lookup-self", login=True)
+        if reply.status != 200 and not is_unknown_token(reply):
+            raise LeaderLostError(doing, f"it answers {reply.describe((self.token,))}")
+        return reply.status == 200
+
+    def join(self, leader_address: str) -> None:
+        """The node gets our CA for the leader's certificate, but never our client key."""
+        doing, connection = f"join {self._place} to {leader_address}", self._settings.connection
+        request = {"leader_api_addr": leader_address}
+        if leader_address.startswith("https://"):
+            request["leader_tls_servername"] = connection.server_name
+            if connection.ca_file:
+                # A CA file may hold a private key, too.
+                certificates = _CERTIFICATE.findall(read_authorities(connection.ca_file, doing))
+                request["leader_ca_cert"] = "\n".join(certificates)
+        reply = self._ask(doing, "POST", "/v1/sys/storage/raft/join", request, slow=True)
+        if reply.decode().get("joined") is not True:
+            raise RestoreRefusedError(doing, "it answers that it has not joined")
+
+    def interrupt(self) -> None:
+        if (connection := self._connection) is not None:
+            connection.shut_down()
+
+    def _ask(
+        self,
+        doing: str,
+        method: str,
+        path: str,
+        body: Mapping[str, object] | None = None,
+        *,
+        login: bool = False,
+        slow: bool = False,
+    ) -> Reply:
+        """As `_call`. Raises RestoreRefusedError unless the call succeeds."""
+        reply = self._call(doing, method, path, body, login=login, slow=slow)
+        if reply.status != 200:
+            why = f"it answers {reply.describe((self.token,) if self.token else ())}"
+            raise RestoreRefusedError(doing, why, hint="the server's log says why")
+        return reply
+
+    def _call(
+        self,
+        doing: str,
+        method: str,
+        path: str,
+        body: Mapping[str, object] | None = None,
+        *,
+        login: bool = False,
+        slow: bool = False,
+    ) -> Reply:
+        connection = self._connect(slow=slow)
+        try:
+            return call(connection, method, path, token=self.token if login else "", body=body)
+        except (OSError, http.client.HTTPException) as error:
+            why = explain(error, connection.settings.connect_seconds)
+            raise LeaderLostError(doing, why, hint="check that the server runs") from error
+
+    def _connect(self, *, slow: bool = False) -> ServerConnection:
+        settings = replace(self._settings, connect_seconds=_SETUP_SECONDS) if slow else self._settings
+        self._connection = ServerConnection(self._place, settings, self._trust)
+        return self._connection
+
+
+def _status_of(answer: HealthAnswer) -> NodeStatus:
+    place, leader = answer.address, answer.leader
+    initialized = {
+        NodeState.ACTIVE: True,
+        NodeState.STANDBY: True,
+        NodeState.SEALED: True,
+        NodeState.NOT_INITIALISED: False,
+    }
+    return NodeStatus(
+        address=place.endpoint.address,
+        ip=place.ip,
+        state=answer.state,
+        description=answer.description,
+        initialized=initialized.get(answer.state),
+        # A name that does not resolve is a lasting failure, too.
+        tls_mismatch=answer.untrusted or (answer.lasting and bool(place.ip or answer.answered)),
+        version=leader.version if leader else "",
+        product=leader.product if leader else "",
+        cluster_id=leader.cluster_id if leader else "",
+        cluster_name=leader.cluster_name if leader else "",
+    )

@@ -1,0 +1,201 @@
+"""The texts about the end of a restore into new servers: their state, and what to do."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from enum import Enum, auto
+
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.restore import (
+    InitIncompleteError,
+    NodesNotJoinedError,
+    RestoreError,
+    RestoreSealedError,
+    RestoreUnknownError,
+)
+from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.products import VAULT
+from bao_backup.core.restore.initialization import UNCHANGED, InitProposal, describe_needed_keys
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import NodeState
+
+_NOT_AGAIN = "do not restore again"
+
+
+class InitStage(Enum):
+    """What is known about the first node."""
+
+    UNTOUCHED = auto()
+    #: It was asked to initialise itself, and has not answered.
+    INITIALIZING = auto()
+    #: It has throwaway keys, and lacks the backup.
+    INITIALIZED = auto()
+    #: It may have received the whole backup.
+    SENT = auto()
+    #: It has the backup, and is not known to serve it.
+    RESTORED = auto()
+    #: It serves the backup's data.
+    SERVING = auto()
+
+
+def explain_failure(error: BaoBackupError, stage: InitStage, proposal: InitProposal | None) -> BaoBackupError:
+    """The error that ends the run at this stage. Its hint says the server's state, and what to do."""
+    if proposal is None or stage is InitStage.UNTOUCHED:
+        return _with_hint(error, error.hint if UNCHANGED in error.hint else _then(UNCHANGED, error, ""))
+    first = proposal.new_nodes[0]
+    if stage in (InitStage.INITIALIZING, InitStage.INITIALIZED):
+        verb = "may be" if stage is InitStage.INITIALIZING else "is"
+        state = f"{first.name} {verb} initialised with throwaway keys that nobody has, and lacks the backup"
+        hint = _then(state, error, _start_over(proposal))
+        if isinstance(error, RestoreError | LeaderLostError):
+            return _instead(error, InitIncompleteError, hint)
+        return _with_hint(error, hint)
+    if stage is InitStage.SENT:
+        return _instead(error, RestoreUnknownError, _find_out(proposal))
+    return _after_restore(error, proposal, is_serving=stage is InitStage.SERVING)
+
+
+def _after_restore(error: BaoBackupError, proposal: InitProposal, *, is_serving: bool) -> BaoBackupError:
+    if isinstance(error, RestoreSealedError | NodesNotJoinedError):
+        return error
+    first = proposal.new_nodes[0]
+    steps = steps_after(proposal, sealed=not is_serving, waiting=proposal.new_nodes[1:])
+    state = f"{first.name} {'serves' if is_serving else 'has'} the backup: {_NOT_AGAIN}"
+    hint = "; ".join((state, *steps))
+    if isinstance(error, InterruptedRunError):
+        return _with_hint(error, hint)
+    return _instead(error, NodesNotJoinedError if is_serving else RestoreSealedError, hint)
+
+
+def _then(state: str, error: BaoBackupError, step: str) -> str:
+    """The state, the error's own advice, and a step. General advice is about other runs, and is left out."""
+    is_general = error.hint == error.default_hint and isinstance(
+        error, InterruptedRunError | RestoreError | LeaderLostError
+    )
+    own = "" if is_general and (step or isinstance(error, InterruptedRunError)) else error.hint
+    return "; ".join(filter(None, (state, own, step or ("" if own else "run it again"))))
+
+
+def _with_hint(error: BaoBackupError, hint: str) -> BaoBackupError:
+    error.hint = hint
+    return error
+
+
+def _instead(error: BaoBackupError, kind: type[BaoBackupError], hint: str) -> BaoBackupError:
+    replacement = kind(error.doing, error.why, hint=hint, details=error.details)
+    replacement.__cause__ = error
+    return replacement
+
+
+def _start_over(proposal: InitProposal) -> str:
+    if len(proposal.new_nodes) == 1:
+        return "stop it, empty its data folder, start it, and restore again"
+    return "stop all the new servers, empty their data folders, start them, and restore again"
+
+
+def _find_out(proposal: InitProposal) -> str:
+    """New servers hold nothing else, so starting over is always safe."""
+    first = proposal.new_nodes[0]
+    if not proposal.seal.automatic:
+        keys = describe_needed_keys(proposal.seal)
+        sign = f"it seals itself and then opens with {keys}"
+    elif expected := _expected_id(proposal):
+        sign = f"{_command(first, 'status')} shows the cluster id {expected}"
+    else:
+        sign = "a login from the time of the backup works"
+    then = f" (then {_restart(proposal)})" if proposal.seal.automatic else ""
+    return (
+        f"{first.name} is initialised with throwaway keys, and may have the backup: it has if {sign}{then};"
+        f" otherwise {_start_over(proposal)}"
+    )
+
+
+def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
+    """The error for a server with an automatic seal that has sealed itself in the restore."""
+    first, seal = proposal.new_nodes[0], proposal.contents.inventory.seal_in_words
+    why = f"it has sealed itself, as it does if its seal lacks the backup's key ({seal})"
+    hint = (
+        "give every server the seal of the backup with the very key of that time, and restart it; recovery"
+        f" keys do not replace that key; if it stays sealed, its log says why: then {_start_over(proposal)}"
+    )
+    return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
+
+
+def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> NodesNotJoinedError:
+    """The error for nodes that have not joined. Their descriptions say why."""
+    first = proposal.new_nodes[0]
+    why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
+    state = f"{first.name} serves the backup: {_NOT_AGAIN}; the logs of the others say why they do not join"
+    hint = "; ".join((state, *steps_after(proposal, sealed=False, waiting=waiting)))
+    return NodesNotJoinedError(f"join the other nodes to {first.name}", why, hint=hint)
+
+
+def steps_after(proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeStatus]) -> tuple[str, ...]:
+    """What a person must do before all nodes serve the backup, in order.
+
+    Args:
+        proposal: the restore.
+        sealed: whether the first node is sealed.
+        waiting: the other nodes that are not unsealed members, as they were last seen.
+    """
+    first, seal, steps = proposal.new_nodes[0], proposal.seal, list[str]()
+    if seal.automatic:
+        steps.append(_restart(proposal))
+    elif sealed:
+        steps.append(f"unseal {first.name} with {describe_needed_keys(seal)}: {_unseal(first)}")
+    for node in (*waiting, *proposal.absent):
+        if seal.automatic and node.state is NodeState.SEALED:
+            steps.append(f"leave {node.name} running: it unseals itself within a minute of that restart")
+            continue
+        join = _command(node, "operator raft join", first.address, product=first.product)
+        step = f"let {node.name} join, by its retry_join or with {join}"
+        if node in proposal.absent:
+            step = f"start the server with an empty data folder, and {step}"
+        if not seal.automatic:
+            keys = "the same keys" if sealed else describe_needed_keys(seal)
+            step += f", and unseal it with {keys}: {_unseal(node, first.product)}"
+        steps.append(step)
+    if namespaces := proposal.contents.inventory.sealed_namespaces_in_words:
+        steps.append(f"the backup has {namespaces}")
+    return tuple(steps)
+
+
+def _restart(proposal: InitProposal) -> str:
+    """See docs/decisions/0035-restore-into-new-servers.md."""
+    first = proposal.new_nodes[0].name
+    return (
+        f"restart every unsealed server once, one at a time, and {first} last: until then they may use the"
+        " Raft TLS key of the throwaway cluster, which cuts off any node that starts later"
+    )
+
+
+def _unseal(node: NodeStatus, product: str = "") -> str:
+    return f"run {_command(node, 'operator unseal', product=product)} for each key"
+
+
+def _command(node: NodeStatus, command: str, *arguments: str, product: str = "") -> str:
+    program = "vault" if (node.product or product) == VAULT else "bao"
+    return f"`{program} {command} {shlex.join([f'-address={node.address}', *arguments])}`"
+
+
+def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:
+    """What a run without a login has not confirmed. `first` is the first node at the end."""
+    if not first.is_unsealed:
+        return ("whether anybody has the unseal keys, and whether the server starts with this data",)
+    logins = "secrets, logins and the Raft members, which only a login shows"
+    if _expected_id(proposal) and first.cluster_id:
+        return (logins,)
+    return (logins, "the cluster id, since the backup has no receipt that names it, or the server hides it")
+
+
+def compare_cluster_ids(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:
+    """A warning if the restored server has another cluster id than the backup's receipt."""
+    expected = _expected_id(proposal)
+    if not expected or first.cluster_id in ("", expected):
+        return ()
+    return (f"the server has the cluster id {first.cluster_id}, and the backup's receipt names {expected}",)
+
+
+def _expected_id(proposal: InitProposal) -> str:
+    return proposal.receipt.cluster.id if proposal.receipt else ""

@@ -1,0 +1,37 @@
+"""What a node says about itself without a login, whether it is initialised or not."""
+
+from __future__ import annotations
+
+from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.values import Value
+
+
+class NodeStatus(Value, frozen=True, kw_only=True):
+    """One node, at a configured address and one IP address of its host."""
+
+    address: str
+    ip: str = ""
+    state: NodeState
+    #: The state as text for people.
+    description: str = ""
+    #: None if no server has said it.
+    initialized: bool | None = None
+    #: Whether something listens there that cannot be asked with these TLS settings.
+    tls_mismatch: bool = False
+    version: str = ""
+    #: "OpenBao" or "Vault". Empty if it is unknown.
+    product: str = ""
+    seal_type: str = ""
+    storage_type: str = ""
+    cluster_id: str = ""
+    cluster_name: str = ""
+
+    @property
+    def name(self) -> str:
+        """The address, with the IP address if its host is a name."""
+        return f"{self.address} ({self.ip})" if self.ip not in self.address else self.address
+
+    @property
+    def is_unsealed(self) -> bool:
+        """Whether it is the leader or a standby."""
+        return self.state in (NodeState.ACTIVE, NodeState.STANDBY)

@@ -1,0 +1,68 @@
+"""Executes a restore into servers that are not initialised, for `bao-backup restore --init`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.restore.init_outcome import InitStage
+from bao_backup.core.restore.initialization import CompletedInit, InitProposal
+from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.result import failed, initialized
+from bao_backup.executor.sources import naming_unmounted
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.restore.initialize import InitFlow
+from bao_backup.flows.run_context import RunContext
+
+
+def former_servers(settings: RestoreSettings) -> ServerAccess | None:
+    """The access to the document's servers that options replace. None if there are none.
+
+    They are only asked for `sys/health`, and an answer can only prevent the restore. So any certificate is
+    accepted: the CA of the new servers need not be theirs.
+    """
+    if not settings.former_addresses:
+        return None
+    connection = replace(settings.bao.connection, addresses=settings.former_addresses, allow_insecure=True)
+    return replace(settings.bao, connection=connection, skip_verify=True)
+
+
+def execute_init(
+    settings: RestoreSettings,
+    flow: InitFlow,
+    context: RunContext,
+    agree: Callable[[InitProposal, Cancellation], None],
+    hold: Callable[[], AbstractContextManager[None]],
+) -> tuple[Result, BaoBackupError | None, CompletedInit | None]:
+    """Execute the flow. Returns the result, and either the error or the details of the success."""
+    stop = context.cancellation
+    try:
+        with naming_unmounted(settings):
+            proposal = stop.wait_for(flow.prove)
+        agree(proposal, stop)
+        with hold():
+            done = stop.wait_for(lambda: flow.carry_out(proposal))
+    except BaseException as error:
+        if isinstance(error, KeyboardInterrupt | SystemExit):
+            raise
+        doing = f"restore {settings.namespace}/{settings.name}"
+        known = flow.explain(
+            error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
+        )
+        result = failed(
+            known,
+            started=flow.started,
+            finished=context.clock.now(),
+            key=flow.key,
+            trigger=Trigger.MANUAL,
+            tries=int(flow.stage is not InitStage.UNTOUCHED),
+            warnings=flow.warnings,
+        )
+        return result, known, None
+    return initialized(done, in_job=bool(settings.restore)), None, done

@@ -1,0 +1,192 @@
+"""The new node that gets the backup, from its initialisation until it serves the backup's data."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing, contextmanager
+
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.core.errors.restore import (
+    InitIncompleteError,
+    RestoreCutOffError,
+    RestoreRefusedError,
+    RestoreUnknownError,
+)
+from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.errors.verification import StoredDiffersError
+from bao_backup.core.restore.init_outcome import InitStage, wrong_seal_key_error
+from bao_backup.core.restore.initialization import InitProposal
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import NodeState, Standby
+from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.source import BackupSource
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.handover import ahead
+from bao_backup.ports.new_servers import NewNode
+
+#: The longest time between two checks of a node, in seconds.
+MAX_POLL_INTERVAL = 0.25
+
+
+class FirstNode:
+    """The steps on that node, in order.
+
+    Attributes:
+        stage: what is known about the node. Another thread may read it at any time.
+    """
+
+    def __init__(
+        self,
+        node: NewNode,
+        proposal: InitProposal,
+        source: BackupSource,
+        context: RunContext,
+        retry: RestoreRetryPolicy,
+    ) -> None:
+        self.stage = InitStage.UNTOUCHED
+        self._node = node
+        self._proposal = proposal
+        self._source = source
+        self._context = context
+        self._retry = retry
+        self._name = proposal.new_nodes[0].name
+        self._throwaway_keys: tuple[bytes, ...] = ()
+
+    def initialize(self) -> Standby:
+        """Make it the leader of an empty cluster. Returns its place in that cluster.
+
+        It gets the backup's number of shares and threshold: a server keeps both until it is restarted.
+        """
+        self._context.reporter.report(f"initialising {self._name} with throwaway keys")
+        with self._cancellable():
+            self.stage = InitStage.INITIALIZING
+            try:
+                self._throwaway_keys = self._node.initialize(self._proposal.seal)
+            except RestoreRefusedError:
+                if self._node.status().initialized is False:
+                    self.stage = InitStage.UNTOUCHED
+                raise
+            self.stage = InitStage.INITIALIZED
+            if not self._node.is_alone():
+                why = "it is a load balancer: other nodes answer there, too"
+                raise InitIncompleteError(f"restore into {self._name}", why, hint="name each node by itself")
+            if self._throwaway_keys:
+                self._node.unseal(self._throwaway_keys)
+            self._wait_for("become active", _is_active, self._retry.leader_wait)
+            return self._node.membership()
+
+    def restore(self) -> NodeStatus:
+        """Send the backup, and wait until it is applied. Then a Shamir seal is closed."""
+        self._context.reporter.report(f"sending {self._proposal.location} to {self._name}")
+        self._send()
+        with self._cancellable():
+            if self._proposal.seal.automatic:
+                return self._confirm_by_token()
+            return self._confirm_by_keys()
+
+    def unseal(self, keys: Sequence[bytes]) -> NodeStatus:
+        """Unseal it with the backup's keys, and wait until it leads."""
+        self._context.reporter.report(f"unsealing {self._name} with the backup's keys")
+        with self._cancellable():
+            self._node.unseal(keys)
+            status = self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)
+        self.stage = InitStage.SERVING
+        return status
+
+    @property
+    def _settle_seconds(self) -> float:
+        return self._retry.settling(self._proposal.contents.meta.size)
+
+    def _send(self) -> None:
+        """Send again if nothing was applied: giving up would leave a server that nobody can open."""
+        for attempt in range(1, self._retry.attempts + 1):
+            try:
+                return self._send_once()
+            except StoredDiffersError as error:
+                raise self._source.explain(error) from error
+            except BaoBackupError as error:
+                may_pass = error.transient or isinstance(error, RestoreCutOffError)
+                if not may_pass or self.stage is InitStage.SENT or attempt == self._retry.attempts:
+                    raise
+                self._context.reporter.report(f"{error.doing}: {error.why}; sending it again")
+            self._context.cancellation.wait(self._retry.pause)
+        return None
+
+    def _send_once(self) -> None:
+        proposal, cancellation = self._proposal, self._context.cancellation
+        chunks = ahead(self._source.again(proposal.stored, proposal.contents), cancellation)
+
+        def tracked() -> Iterator[bytes]:
+            yield from chunks
+            self.stage = InitStage.SENT  # the snapshot's end is held back until here
+
+        with closing(chunks), self._cancellable():
+            try:
+                self._node.load(tracked(), proposal.contents.size)
+            except RestoreUnknownError:
+                self._context.reporter.report("the server's response was lost: watching what it does")
+            except BaoBackupError:
+                self.stage = InitStage.INITIALIZED
+                raise
+
+    def _confirm_by_keys(self) -> NodeStatus:
+        """A server seals itself when it has data of other keys, but also when it fails to write them."""
+        status = self._wait_for("apply the backup", _is_sealed, self._settle_seconds)
+        try:
+            self._node.unseal(self._throwaway_keys)
+        except KeysRefusedError:
+            self.stage = InitStage.RESTORED
+            return status
+        self.stage = InitStage.INITIALIZED
+        why = "it has not applied the backup: the throwaway keys still open it"
+        raise InitIncompleteError(f"restore into {self._name}", why, hint="its log says why")
+
+    def _confirm_by_token(self) -> NodeStatus:
+        """With an automatic seal a server stays unsealed, and forgets the throwaway token."""
+
+        def has_applied(status: NodeStatus) -> bool:
+            try:
+                return _is_sealed(status) or (_is_active(status) and not self._node.knows_token())
+            except LeaderLostError:
+                return False  # it does not answer while it applies the snapshot
+
+        status = self._wait_for("apply the backup", has_applied, self._settle_seconds)
+        if _is_sealed(status):
+            self.stage = InitStage.RESTORED
+            raise wrong_seal_key_error(self._proposal)
+        self.stage = InitStage.SERVING
+        # The answer above may be from before the change of the data.
+        return self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)
+
+    def _wait_for(self, doing: str, reached: Callable[[NodeStatus], bool], seconds: float) -> NodeStatus:
+        clock, cancellation, reporter, _ = self._context
+        reporter.waiting(f"{self._name} to {doing}")
+        until = clock.monotonic() + seconds
+        while not reached(status := self._node.status()):
+            if clock.monotonic() >= until:
+                why = f"after {seconds:g} s: {status.description}"
+                raise LeaderLostError(f"wait for {self._name} to {doing}", why, hint="its log says why")
+            cancellation.wait(min(self._retry.pause, MAX_POLL_INTERVAL))
+        return status
+
+    @contextmanager
+    def _cancellable(self) -> Iterator[None]:
+        """A cancellation ends the call that is under way, and takes the place of its error."""
+        cancellation = self._context.cancellation
+        try:
+            with cancellation.closing(self._node.interrupt):
+                cancellation.raise_if_cancelled()
+                yield
+        except BaoBackupError as error:
+            if not isinstance(error, InterruptedRunError):
+                cancellation.raise_if_cancelled()
+            raise
+
+
+def _is_active(status: NodeStatus) -> bool:
+    return status.state is NodeState.ACTIVE
+
+
+def _is_sealed(status: NodeStatus) -> bool:
+    return status.state is NodeState.SEALED

@@ -1,0 +1,242 @@
+"""Restores one backup into servers that are not initialised, in two steps, as `run.RestoreFlow` does.
+
+`prove` checks the backup, the servers and the unseal keys. `carry_out` initialises the first node with
+throwaway keys, restores into it, unseals it with the backup's keys, and lets the others join.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.restore import RestoreError
+from bao_backup.core.restore.compatibility import compare_versions, product_of_backup, snapshot_version
+from bao_backup.core.restore.init_outcome import (
+    InitStage,
+    compare_cluster_ids,
+    describe_unchecked,
+    explain_failure,
+    not_joined_error,
+    steps_after,
+)
+from bao_backup.core.restore.initialization import (
+    CompletedInit,
+    InitProposal,
+    check_node,
+    describe_risks,
+    no_server_error,
+    refuse_initialized,
+    refuse_unverified,
+    seal_of_backup,
+    sort_nodes,
+)
+from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.restore.first_node import FirstNode
+from bao_backup.flows.restore.joining import join_nodes
+from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.source import BackupSource, ProvenBackup
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports.new_servers import NewServers
+
+
+class CheckedKeys(NamedTuple):
+    """Just enough unseal keys to open a backup, and warnings about the other given ones."""
+
+    shares: tuple[bytes, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    def __repr__(self) -> str:
+        return "CheckedKeys(...)"
+
+
+#: Reads the given unseal keys, and raises unless they open this backup. It may ask people.
+CheckKeys = Callable[[SnapshotSource], CheckedKeys]
+
+
+class InitFlow:
+    """One restore into new servers: `flow.carry_out(flow.prove())`.
+
+    Args:
+        settings: the backup and the servers.
+        servers: the new servers.
+        former: further servers that must not be initialised. They get no secret.
+        source: the backup.
+        check_keys: None if no unseal keys are given.
+        context: of the run.
+        retry: how often and how long to try.
+        lookup_warnings: those of the lookup among several targets, which adds more while copies are read.
+    """
+
+    def __init__(
+        self,
+        settings: RestoreSettings,
+        *,
+        servers: NewServers,
+        former: NewServers | None,
+        source: BackupSource,
+        check_keys: CheckKeys | None,
+        context: RunContext,
+        retry: RestoreRetryPolicy,
+        lookup_warnings: Sequence[str] = (),
+    ) -> None:
+        self._lookup_warnings = lookup_warnings
+        self._settings = settings
+        self._servers = servers
+        self._former = former
+        self._source = source
+        self._check_keys = check_keys
+        self._context = context
+        self._retry = retry
+        self.started = context.clock.now()
+        self._keys = CheckedKeys()
+        self._proposal: InitProposal | None = None
+        self._first: FirstNode | None = None
+        #: Those of the proposal.
+        self.warnings: tuple[str, ...] = ()
+        #: The key or the file of the backup, when it is known.
+        self.key = settings.choice.key or settings.choice.file
+
+    @property
+    def stage(self) -> InitStage:
+        """What is known about the first node."""
+        return self._first.stage if self._first else InitStage.UNTOUCHED
+
+    def explain(self, error: BaoBackupError) -> BaoBackupError:
+        """The error that ends the run, with the server's state and what to do."""
+        return explain_failure(error, self.stage, self._proposal)
+
+    def prove(self) -> InitProposal:
+        """Verify the backup, then check the servers and the keys. Changes nothing."""
+        backup = self._source.prove()
+        self.key, contents = backup.stored.key, backup.contents
+        seal = seal_of_backup(contents.inventory, keys_given=self._check_keys is not None)
+        nodes, absent = self._find_new_nodes()
+        warnings = [*self._lookup_warnings, *backup.warnings]
+        for node in nodes:
+            check_node(node, contents.inventory, seal)
+            warnings += self._compare_versions(backup, node)
+        if self._check_keys is not None:
+            stored = SnapshotSource(self._source.store, backup.stored, self._context, backup.receipt)
+            self._keys = self._check_keys(stored)
+        warnings += (*self._keys.warnings, *describe_risks(contents, seal, absent))
+        self.warnings = tuple(dict.fromkeys(warnings))
+        return InitProposal(
+            namespace=self._settings.namespace,
+            name=self._settings.name,
+            leader=_as_leader(nodes[0]),
+            nodes=tuple(Node(address=node.address, ip=node.ip, state=node.state) for node in nodes),
+            seal=seal,
+            stored=backup.stored,
+            location=backup.location,
+            contents=contents,
+            receipt=backup.receipt,
+            encrypted=backup.encrypted,
+            force=True,
+            warnings=self.warnings,
+            new_nodes=nodes,
+            absent=absent,
+            has_keys=bool(self._keys.shares),
+        )
+
+    def _find_new_nodes(self) -> tuple[tuple[NodeStatus, ...], tuple[NodeStatus, ...]]:
+        """Wait until a new server answers. Returns the new nodes, and the addresses without one."""
+        clock, cancellation, reporter, _ = self._context
+        allowed = min(self._retry.leader_wait, self._retry.refused_wait)
+        until, reported = clock.monotonic() + allowed, ""
+        while True:
+            found = self._survey()
+            nodes, absent = sort_nodes(found)
+            if nodes:
+                return nodes, absent
+            error, remaining = no_server_error(found), cancellation.remaining
+            if clock.monotonic() >= until or (remaining is not None and remaining <= 2 * self._retry.pause):
+                raise error
+            if error.why != reported:
+                reporter.report(f"waiting for a new server: {error.why} (up to {allowed:g} s)")
+                reported = error.why
+            cancellation.wait(self._retry.pause)
+
+    def _survey(self) -> Sequence[NodeStatus]:
+        """The given servers. Raises if one of them, or of the former ones, is or may be initialised."""
+        given = self._servers.survey()
+        everything = (*given, *(self._former.survey() if self._former else ()))
+        refuse_initialized(everything)
+        refuse_unverified(everything)
+        return given
+
+    def _compare_versions(self, backup: ProvenBackup, node: NodeStatus) -> tuple[str, ...]:
+        version = snapshot_version(backup.contents, backup.receipt)
+        products = (product_of_backup(backup.contents.inventory, version), node.product)
+        force = self._settings.force
+        return compare_versions(backup.location, version, node.version, force=force, products=products)
+
+    def carry_out(self, proposal: InitProposal) -> CompletedInit:
+        """Execute the proposed restore. Pass its errors to `explain`."""
+        if self._first is not None:
+            raise InternalError(f"restore {proposal.location}", "this flow has initialised a server already")
+        self._proposal = proposal
+        # A person may have taken long to answer.
+        now = self._survey()
+        if changed := [node.name for node in proposal.new_nodes if node not in now]:
+            why = f"{', '.join(changed)} does not answer as it did before the confirmation"
+            raise RestoreError(f"restore {proposal.location}", why, hint="run it again")
+        node = self._servers.node(proposal.new_nodes[0])
+        self._first = first = FirstNode(node, proposal, self._source, self._context, self._retry)
+        member = first.initialize()
+        status = first.restore()
+        if status.state is NodeState.SEALED and self._keys.shares:
+            status = first.unseal(self._keys.shares)
+        sealed, others = not status.is_unsealed, proposal.new_nodes[1:]
+        if not sealed:
+            others = join_nodes(
+                [self._servers.node(other) for other in others],
+                leader_addresses=(member.address, status.address),
+                keys=self._keys.shares,
+                context=self._context,
+                retry=self._retry,
+                state_size=proposal.contents.meta.size,
+            )
+        waiting = [other for other in others if not other.is_unsealed]
+        # With an automatic seal, a node that has joined may stay sealed until the first one is restarted.
+        expected = {NodeState.SEALED} if proposal.seal.automatic else set()
+        if not sealed and any(other.state not in expected for other in waiting):
+            raise not_joined_error(proposal, waiting)
+        return CompletedInit(
+            namespace=proposal.namespace,
+            name=proposal.name,
+            key=proposal.stored.key,
+            size=proposal.contents.size,
+            sha256=proposal.contents.sha256,
+            raft_index=proposal.contents.meta.index,
+            raft_term=proposal.contents.meta.term,
+            leader=proposal.leader if sealed else _as_leader(status),
+            started=self.started,
+            finished=self._context.clock.now(),
+            evidence=f"{status.name} has the backup, and waits for its unseal keys"
+            if sealed
+            else f"{status.name} leads the cluster {status.cluster_id}".rstrip(),
+            next_steps=steps_after(proposal, sealed=sealed, waiting=waiting),
+            warnings=(*self.warnings, *compare_cluster_ids(proposal, status)),
+            not_checked=describe_unchecked(proposal, status),
+            node=replace(member, address=status.address, ip=status.ip),
+            awaiting_keys=sealed,
+            restart_required=proposal.seal.automatic,
+            joined=tuple(other.name for other in others if other.is_unsealed),
+        )
+
+
+def _as_leader(node: NodeStatus) -> Leader:
+    return Leader(
+        address=node.address,
+        ip=node.ip,
+        version=node.version,
+        product=node.product,
+        cluster_id=node.cluster_id,
+        cluster_name=node.cluster_name,
+    )

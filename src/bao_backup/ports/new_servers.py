@@ -1,0 +1,72 @@
+"""The ports of a restore into servers that are not initialised yet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Protocol
+
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import Standby
+from bao_backup.core.snapshot.contents import Seal
+
+
+class NewNode(Protocol):
+    """One node at one IP address. No call follows a redirect.
+
+    Unless a method says otherwise, it raises LeaderLostError if the node does not answer, RestoreRefusedError
+    if it refuses, and ServerUntrustedError.
+    """
+
+    def status(self) -> NodeStatus:
+        """The node's present state. No answer is a valid state."""
+        ...
+
+    def is_alone(self) -> bool:
+        """After `initialize`: whether no other node answers at this address, as behind a load balancer."""
+        ...
+
+    def initialize(self, seal: Seal) -> tuple[bytes, ...]:
+        """Initialise the node with this seal's number of shares, and use its root token from now on.
+
+        Returns enough unseal keys to open it; none for an automatic seal.
+        """
+        ...
+
+    def unseal(self, keys: Sequence[bytes]) -> None:
+        """Send the keys, in place of any that were entered before. A joining node stays sealed for a while.
+
+        Raises KeysRefusedError if the keys do not decrypt its data.
+        """
+        ...
+
+    def membership(self) -> Standby:
+        """The leader's id and address in its Raft configuration, and the API address that it advertises."""
+        ...
+
+    def load(self, chunks: Iterator[bytes], size: int) -> None:
+        """Restore a snapshot of `size` bytes by force. Raises the errors of `Bao.restore`."""
+        ...
+
+    def knows_token(self) -> bool:
+        """Whether the root token of `initialize` is still valid."""
+        ...
+
+    def join(self, leader_address: str) -> None:
+        """Ask the node to join the cluster of this leader."""
+        ...
+
+    def interrupt(self) -> None:
+        """End the call that is under way. Safe in any thread, and in a signal handler."""
+        ...
+
+
+class NewServers(Protocol):
+    """The servers at the configured addresses."""
+
+    def survey(self) -> tuple[NodeStatus, ...]:
+        """Ask every address and each of its IP addresses, without a secret. Sorted like the addresses."""
+        ...
+
+    def node(self, status: NodeStatus) -> NewNode:
+        """The node that gave this answer to `survey`."""
+        ...

@@ -1,0 +1,228 @@
+"""`restore --init` into real servers that are not initialised."""
+
+import json
+import signal
+from contextlib import ExitStack, contextmanager
+from types import SimpleNamespace
+
+import pytest
+from tests.harness.fixtures import every_server
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, SEALED, STANDBY
+from tests.harness.openbao.seals import static_seal, transit_seal
+from tests.harness.openbao.server_program import OPENBAO, program
+from tests.harness.process import wait_until
+from tests.servers.program import Site, Witness
+
+from bao_backup import api
+
+KEPT = {"password": "kept"}
+
+
+@contextmanager
+def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True):
+    """Running servers that are not initialised, with TLS."""
+    cluster = RaftCluster(folder, program(name), count=count, authority=authority, seal=seal)
+    try:
+        for node in cluster.nodes:
+            if not retry_join:
+                node.configure([], ("127.0.0.1",))
+            node.process.start()
+        for node in cluster.nodes:
+            wait_until("a new server", lambda node=node: node.health() == NOT_INITIALISED, seconds=60)
+        yield cluster
+    finally:
+        cluster.stop()
+
+
+def lose_cluster(folder, name, authority, seal=""):
+    """Back up a cluster, and stop it. Without a seal, it has five unseal keys of which three open it."""
+    with empty_servers(folder / "old", name, authority, seal=seal) as old:
+        (node,) = old.nodes
+        of = "recovery" if seal else "secret"
+        made = node.ask("PUT", "sys/init", {f"{of}_shares": 5, f"{of}_threshold": 3})
+        old.root_token, keys = made["root_token"], made.get("keys_base64") or []
+        for key in keys[:3]:
+            node.ask("PUT", "sys/unseal", {"key": key})
+        old.wait_for_leader()
+        old.ask("PUT", "sys/mounts/secret", {"type": "kv"})
+        old.write_secret("app", KEPT)
+        (folder / "backups").mkdir()
+        (folder / "keys").write_text("\n".join(keys))
+        target = f"file://{folder / 'backups'}"
+        shell = {"BAO_ADDR": node.url, "BAO_TOKEN": old.root_token, "BAO_CACERT": str(old.ca_file)}
+        site = Site(folder / "site", Witness())
+        taken = site.begin("backup", "--target", target, "-o", "json", variables=shell).wait()
+        assert taken.code == 0, taken.err
+    return SimpleNamespace(
+        name=name,
+        target=target,
+        keys=keys,
+        keys_file=folder / "keys",
+        token=old.root_token,
+        cluster_id=taken.json["clusterId"],
+        file=folder / "backups" / taken.json["key"],
+    )
+
+
+@pytest.fixture(scope="module")
+def _lost(tmp_path_factory, authority):
+    made = {}
+
+    def give(name):
+        if name not in made:
+            made[name] = lose_cluster(tmp_path_factory.mktemp("lost"), name, authority)
+        return made[name]
+
+    return give
+
+
+@pytest.fixture
+def lost(_lost, server_name, witness):
+    """The backup and the keys of a cluster that is gone."""
+    lost = _lost(server_name)
+    for key in lost.keys:
+        witness.secret("an unseal key", key)
+    return lost
+
+
+@pytest.fixture
+def new(tmp_path_factory, server_name, authority):
+    """Starts empty servers of the test's program."""
+    with ExitStack() as stack:
+        yield lambda **options: stack.enter_context(
+            empty_servers(tmp_path_factory.mktemp("new"), server_name, authority, **options)
+        )
+
+
+def begin(site, lost, cluster, *more):
+    """Start `restore --init` with all addresses of the cluster."""
+    servers = [word for address in cluster.addresses for word in ("--to", address)]
+    backup = () if "--from" in more else ("--target", lost.target, "--latest")
+    trust = ("--ca-file", str(cluster.ca_file))
+    return site.begin("restore", *backup, *servers, *trust, "--init", "--yes", *map(str, more))
+
+
+def assert_serves(cluster, lost):
+    """Every node has the old secret, and follows a new write."""
+    cluster.root_token = lost.token
+    leader = cluster.wait_for_leader(60)
+    assert cluster.read_secret("app") == KEPT
+    cluster.write_secret("later", {"n": "1"})
+    index = leader.applied_index()
+    wait_until(
+        "all nodes to follow", lambda: all(n.applied_index() >= index for n in cluster.nodes), seconds=60
+    )
+
+
+@pytest.mark.parametrize("retry_join", [True, False])
+@every_server
+def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
+    """With `retry_join`, the others first get a challenge for the throwaway keys."""
+    cluster = new(count=3, retry_join=retry_join)
+    ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
+    assert ended.code == 0, ended.err
+    first, *others = cluster.addresses
+    headline, *rest = ended.out.splitlines()
+    assert headline.endswith(f"is restored: {first} leads the cluster {lost.cluster_id}")
+    assert rest == [f"{address} has joined, and is unsealed" for address in others]
+    assert "not checked: secrets, logins" in ended.err
+    assert [node.health() for node in cluster.nodes] == [ACTIVE, STANDBY, STANDBY]
+    assert_serves(cluster, lost)
+
+
+def test_without_keys_the_server_waits_for_them_and_needs_no_restart(site, lost, new):
+    """A second run is refused, and any three of the old keys open the server."""
+    cluster = new()
+    (node,) = cluster.nodes
+    ended = begin(site, lost, cluster, "--from", lost.file, "-o", "json").wait(120)
+    assert ended.code == 0, ended.err
+    result = ended.json
+    assert (result["reason"], result["awaitingKeys"]) == ("RestoreAwaitingKeys", True)
+    assert "3 of the 5 unseal keys" in result["nextStep"]
+    assert result["restoredNode"]["name"] == node.name
+    assert node.health() == SEALED
+    again = begin(site, lost, cluster).wait()
+    assert (again.code, again.result["reason"]) == (4, "AlreadyInitialized")
+    for key in lost.keys[2:]:
+        node.ask("PUT", "sys/unseal", {"key": key})
+    assert_serves(cluster, lost)
+
+
+def test_refusals_leave_the_server_new_and_then_the_api_restores(site, lost, new, openbao, tmp_path):
+    """The document names a living cluster, whose address --to replaces."""
+    cluster = new()
+    (node,) = cluster.nodes
+    few, foreign = tmp_path / "few", tmp_path / "foreign"
+    few.write_text("\n".join(lost.keys[:2]))
+    foreign.write_text("\n".join([*lost.keys[:2], "A" * 44]))
+    folder = lost.target.removeprefix("file://")
+    site.describe("openbao", openbao, {"provider": "file", "path": folder})
+    by_document = (*site.source("openbao"), "--latest", "--to", node.url, "--init", "--yes")
+    refusals = {
+        "KeysUnusable": begin(site, lost, cluster, "--unseal-keys", few),
+        "KeysRefused": begin(site, lost, cluster, "--unseal-keys", foreign),
+        "ServerUntrusted": begin(site, lost, cluster, "--server-name", "other.example"),
+        "AlreadyInitialized": site.begin("restore", *by_document),
+    }
+    for reason, running in refusals.items():
+        ended = running.wait()
+        assert ended.result["reason"] == reason, ended.err
+        assert "nothing was changed" in ended.err
+    assert node.health() == NOT_INITIALISED
+
+    backups = api.open_catalogue(lost.target, cluster="default/openbao")
+    server = api.Server(tuple(cluster.addresses), ca_file=cluster.ca_file)
+    done = backups.initialize("latest", server, unseal_keys=lost.keys_file, confirm=lambda p: p.has_keys)
+    assert (done.leader.cluster_id, done.awaiting_keys, done.next_steps) == (lost.cluster_id, False, ())
+    assert_serves(cluster, lost)
+
+
+def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, new):
+    """The signal may also arrive just before the request."""
+    cluster = new()
+    running = begin(site, lost, cluster, "--unseal-keys", lost.keys_file)
+    wait_until("the initialisation", lambda: "with throwaway keys" in running.said, seconds=60, every=0.01)
+    running.signal(signal.SIGTERM)
+    ended = running.wait()
+    assert (ended.code, ended.result["reason"]) == (7, "Interrupted"), ended.err
+    if cluster.nodes[0].health() != NOT_INITIALISED:
+        assert "lacks the backup; stop it, empty its data folder" in ended.err
+
+
+@pytest.mark.parametrize("retry_join", [True, False])
+@every_server
+def test_an_automatic_seal_needs_the_printed_restarts(
+    site, new, openbao, server_name, authority, tmp_path_factory, retry_join
+):
+    """Both clusters are young, so their Raft TLS keyrings have the same term."""
+    seal = transit_seal(openbao)
+    lost = lose_cluster(tmp_path_factory.mktemp("lost"), server_name, authority, seal)
+    cluster = new(count=3, seal=seal, retry_join=retry_join)
+    ended = begin(site, lost, cluster).wait(120)
+    assert (ended.code, ended.result["restartRequired"]) == (0, True), ended.err
+    first, *others = cluster.nodes
+    assert f"next: restart every unsealed server once, one at a time, and {first.url} last" in ended.out
+    for node in [*(node for node in others if f"leave {node.url} running" not in ended.out), first]:
+        cluster.kill(node)
+        node.start()
+    wait_until("all nodes to unseal", lambda: all(node.unsealed for node in cluster.nodes), seconds=120)
+    assert_serves(cluster, lost)
+
+
+def test_a_static_seal_is_checked_as_far_as_it_can_be(site, authority, tmp_path_factory):
+    """The kind of seal is refused before the restore. Only the restore shows a wrong key."""
+    keys, name = tmp_path_factory.mktemp("keys"), OPENBAO
+    lost = lose_cluster(tmp_path_factory.mktemp("lost"), name, authority, static_seal(keys, "a"))
+    reasons = {
+        "": "OtherSeal",
+        static_seal(keys, "b"): "RestoreSealed",
+        static_seal(keys, "a"): "RestoreSucceeded",
+    }
+    for seal, reason in reasons.items():
+        with empty_servers(tmp_path_factory.mktemp("new"), name, authority, seal=seal) as cluster:
+            ended = begin(site, lost, cluster).wait(120)
+            assert ended.result["reason"] == reason, json.dumps(ended.result)
+            assert (cluster.nodes[0].health() == NOT_INITIALISED) == (reason == "OtherSeal")
+            if reason == "RestoreSucceeded":
+                assert_serves(cluster, lost)
