@@ -62,7 +62,7 @@ def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
         "overrideOperationLock": False,
         "activeDeadlineSeconds": 6 * 3600,
     }
-    assert answer.out == document["status"]["message"] + "\n"
+    assert answer.out == document["status"]["message"].partition(": to go back, ")[0] + "\n"
     assert len(restore_jobs(site, document["metadata"]["name"])) == 1
 
 
@@ -94,13 +94,13 @@ def test_a_restore_that_fails_has_its_exit_code(
 REFUSED = {
     "nobody to ask": (("--latest",), "there is no terminal to ask for confirmation"),
     "no backup": (("--yes",), "must select the backup"),
-    "another server": (
-        ("--latest", "--yes", "--to", "https://a:1"),
-        "--to cannot be given with --kubernetes",
+    "no such target": (
+        ("--latest", "--yes", "--target-name", "far"),
+        "--target-name: expected one of primary",
     ),
     "no time": (("--before", "soon", "--yes"), "soon"),
     "an empty expectation": (("--latest", "--yes", "--expect-sha256", ""), "--expect-sha256"),
-    "no digest": (("--latest", "--yes", "--expect-sha256", "12"), "spec.source.expectedDigest"),
+    "no digest": (("--latest", "--yes", "--expect-sha256", "12"), "--expect-sha256: expected"),
 }
 
 

@@ -35,6 +35,7 @@ class Succeeds:
     key: str = ""
     safety_key: str = ""
     stale_standbys: StaleStandbys | None = None
+    warnings: tuple[str, ...] = ()
     size: int = SIZE
     retention: RetentionOutcome | None = None
     #: Seconds in which it is seen running.
@@ -157,6 +158,7 @@ def _success(pod: Mapping[str, Any], fate: Succeeds, started: datetime, finished
         key=key,
         safety_key=fate.safety_key,
         stale_standbys=fate.stale_standbys,
+        warnings=fate.warnings,
         size=fate.size,
         sha256=SHA256,
         started=started,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -17,6 +16,7 @@ from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
 from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
 from bao_backup.cli.commands.restore.kubernetes_options import check_options
+from bao_backup.cli.commands.restore.kubernetes_text import for_command, way_back
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import DOING, RestoreChoice, check_choice, deadline_of
@@ -26,13 +26,15 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus, parse_restore
 from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_of` finds their reasons
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED
+from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.resolve.restore_job import restore_problems
 from bao_backup.core.restore.standbys import IF_ANY
+from bao_backup.core.restore.terms import as_options
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal
@@ -83,7 +85,7 @@ def restore(
             raise ConfigurationError(doing, "it was not confirmed", hint="nothing was changed")
         stop.raise_if_cancelled()
         status = with_api(manager, lambda api: _carry_out(api, document, stop))
-    return _report_end(manager, found, document, status, output)
+    return _report_end(source, found, document, status, output)
 
 
 def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
@@ -133,9 +135,13 @@ def document_of(
             **({"activeDeadlineSeconds": deadline} if choice.deadline else {}),
         },
     }
-    problems = restore_problems(parse_restore(document, strict=True), cluster)
+    try:
+        problems = restore_problems(parse_restore(document, strict=True), cluster)
+    except DocumentError as error:
+        problems = error.problems
     if problems:
-        raise DocumentError(f"restore {names.namespace}/{names.name} by a Job", problems)
+        named = [Problem(as_options(problem.path), problem.expected) for problem in problems]
+        raise DocumentError(f"restore {names.namespace}/{names.name} by a Job", named)
     return document
 
 
@@ -157,6 +163,8 @@ def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterat
     spec = document["spec"]
     yield f"This restore overwrites everything in the cluster {found.named}"
     yield f"with the backup {_backup_in_words(found, spec['source'], now)}"
+    if target := spec["source"].get("targetName"):
+        yield f"from the target {target}"
     for name, value in spec["source"].items():
         if name.startswith("expected"):
             yield f"which must have {name} {value}"
@@ -213,7 +221,7 @@ async def _follow(
         except KubernetesMissingError as error:
             why = "its document was deleted; the log of its Job has the outcome"
             raise RestoreUnknownError(f"follow the restore {namespace}/{name}", why) from error
-        words = f"{status.phase}: {status.message}" if status.message else ""
+        words = f"{status.phase}: {as_options(status.message)}" if status.message else ""
         if not words and datetime.now(UTC) - begun > UNSEEN:
             words = f"no manager has started it yet; check that one is running; {ROLE_REMEDY}"
         if words != reported and status.phase not in FINAL_PHASES:
@@ -224,7 +232,7 @@ async def _follow(
 
 
 def _report_end(
-    manager: ManagerSelection, found: _ClusterToRestore, document: Json, status: RestoreStatus, output: str
+    source: ClusterSelection, found: _ClusterToRestore, document: Json, status: RestoreStatus, output: str
 ) -> int:
     names = document["metadata"]
     if output == "json":
@@ -232,24 +240,19 @@ def _report_end(
     well = status.phase is RestorePhase.COMPLETED
     complete = status.condition("RestoreComplete")
     reason = status.reason or (complete.reason if complete else "")  # the OpenBao operator's CRD drops it
+    for warning in warnings_of(status):
+        print_message(f"warning: {for_command(warning, source)}")
     if not well:
-        print_message(f"bao-backup: {reason}: {status.message}")
+        print_message(f"bao-backup: {reason}: {for_command(status.message, source)}")
     elif output != "json":
-        write_out(status.message)
+        write_out(for_command(status.message, source))
         restart = status.condition(RESTART_REQUIRED)
         if restart and restart.message.rpartition("; ")[2] not in status.message:  # a Job's result is short
             write_out(restart.message)
-    if status.safety_backup_key:
-        print_message(f"the way back: {_way_back(manager, found, status.safety_backup_key)}")
+    for line in way_back(found.document, source, status):
+        print_message(line)
     if well:
         return 0
     if complete is not None and complete.status == "Unknown":
         return RestoreUnknownError.exit_code
     return exit_code_of(reason)
-
-
-def _way_back(manager: ManagerSelection, found: _ClusterToRestore, key: str) -> str:
-    where = {"--kubeconfig": manager.kubeconfig, "--context": manager.context}
-    named = [part for option, value in where.items() if value for part in (option, value)]
-    command = ["bao-backup", "restore", "--kubernetes", *named, "--cluster", found.named, "--key", key]
-    return shlex.join(command)

@@ -1,0 +1,140 @@
+"""`restore --kubernetes`: each option reaches the document or is refused, and printed commands work."""
+
+import shlex
+from functools import reduce
+
+import click
+import pytest
+from pyrage import x25519
+from tests.cluster.commands.test_manager import command
+from tests.cluster.commands.test_restore import KEY, SAFETY, add, documents, restore
+from tests.cluster.restores.site import ask_for_restore, told_at_restore, until_phase
+from tests.harness.kubernetes import pod_fates
+from tests.harness.receivers import Hook
+
+from bao_backup.cli.commands.restore.command import restore_command
+from bao_backup.cli.commands.restore.kubernetes_options import REFUSED
+from bao_backup.core.restore.terms import FIELDS
+from bao_backup.flows.catalog.advice import DocumentAdvice
+
+pytestmark = pytest.mark.servers
+
+OPTIONS = {option.opts[0]: option for option in restore_command.params}
+#: These steer the command itself. The other tests give them.
+OF_COMMAND = {"--kubernetes", "--kubeconfig", "--context", "--cluster", "--yes", "--output", "--verbose"}
+CHOICES = ("--key", "--latest", "--before")
+#: The value of each option that has a field, and what the field then holds.
+VALUES = {
+    "--key": (f"vault/prod/{KEY}",) * 2,
+    "--before": ("2026-11-22", "2026-11-22T00:00:00Z"),
+    "--target-name": ("far", "far"),
+    "--expect-sha256": ("ab" * 32, f"sha256:{'ab' * 32}"),
+    "--expect-version": ("2.7.2", "2.7.2"),
+    "--expect-cluster-id": ("an-id", "an-id"),
+    "--identity-secret": ("keys", {"name": "keys"}),
+    "--deadline": ("90m", 5400),
+}
+
+
+def add_with_secondary(site):
+    """A cluster with the secondary target `far`."""
+    add(site)
+    target = {"endpoint": "https://127.0.0.1:9", "bucket": "far", "credentialsSecretRef": {"name": "far"}}
+    site.change({"spec": {"backup": {"secondaryTargets": [{"name": "far", "target": target}]}}})
+
+
+def created_by(site, run):
+    """The answer of a command, and the document that it created, which is then deleted."""
+    answer = run()
+    (document,) = documents(site) or pytest.fail(answer.err)
+    path = f"/apis/{document['apiVersion']}/namespaces/{site.namespace}/openbaorestores"
+    site.delete(f"{path}/{document['metadata']['name']}")
+    return answer, document
+
+
+def pasted(site, text, before):
+    """Run the command that follows these words in the text."""
+    line = next(line for line in text.splitlines() if f"{before}bao-backup " in line)
+    words = shlex.split(line.partition(f"{before}bao-backup ")[2])
+    return command(*words, *(() if "--yes" in words else ("--yes",)), kubeconfig=site.plane.kubeconfig)
+
+
+@pytest.mark.parametrize("choice", CHOICES)
+def test_options_with_a_field_reach_it(site, choice):
+    """As the API server stored the document."""
+    site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
+    add_with_secondary(site)
+    given = [name for name in OPTIONS if name in FIELDS and (name == choice or name not in CHOICES)]
+    words = [word for name in given for word in (name, *VALUES.get(name, ())[:1])]
+    with site.managed():
+        _, document = created_by(site, lambda: restore(site, *words, "--yes"))
+    for name in given:
+        path, _, flag = FIELDS[name].partition(": ")
+        expected = flag == "true" if OPTIONS[name].is_flag else VALUES[name][1]
+        assert reduce(dict.get, path.split("."), document) == expected, name
+
+
+def test_all_other_options_are_refused_with_their_reason(site, tmp_path):
+    """None is dropped in silence."""
+    add(site)
+    (tmp_path / "file").touch()
+    values = {"DURATION": "1m", "RECIPIENT": str(x25519.Identity.generate().to_public())}
+    reasons = {"--find-out": "asks the server itself", "--former": "is for --find-out alone"}
+    reasons |= {
+        name: f"{name} cannot be given with --kubernetes: {why}" for name, (why, _) in REFUSED.items()
+    }
+    for name in OPTIONS.keys() - FIELDS.keys() - OF_COMMAND:
+        option = OPTIONS[name]
+        is_folder = isinstance(option.type, click.Path) and not option.type.file_okay
+        value = values.get(option.metavar) or str(tmp_path if is_folder else tmp_path / "file")
+        answer = restore(site, "--latest", "--yes", name, *(() if option.is_flag else (value,)))
+        assert (answer.code, reasons[name] in answer.complaint) == (1, True), answer.err
+    assert documents(site) == []
+
+
+def test_the_way_back_from_a_secondary_target(site):
+    """The status and the command name that target, and the warning is printed in the command's terms."""
+    fate = pod_fates.Succeeds(safety_key=SAFETY, warnings=("it needs force: true (--force)",))
+    site.node.decide(site.namespace, "bao", fate)
+    add_with_secondary(site)
+    kept = ("--target-name", "far", "--force", "--identity-secret", "keys")
+    with site.managed():
+        answer, first = created_by(
+            site, lambda: restore(site, "--latest", *kept, "--expect-version", "2.7.2", "--yes")
+        )
+        _, back = created_by(site, lambda: pasted(site, answer.err, "the way back: "))
+    assert "warning: it needs --force\n" in answer.err
+    assert first["status"]["safetyBackupTarget"] == "far"
+    assert first["status"]["message"].endswith(f"spec.source: {{key: {SAFETY}, targetName: far}}")
+    assert back["spec"] == first["spec"] | {"source": {"key": SAFETY, "targetName": "far"}}
+
+
+def test_a_refusal_of_the_job_becomes_a_command(site):
+    """The Job's hint names a field."""
+    hint = f"for the fuller one, {DocumentAdvice().restore_key(f'vault/prod/{KEY}')}"
+    site.node.decide(site.namespace, "bao", pod_fates.Fails("BackupUnexpected", f"choose: no; {hint}", 6))
+    add(site)
+    with site.managed():
+        refused, first = created_by(site, lambda: restore(site, "--latest", "--force", "--yes"))
+        _, again = created_by(site, lambda: pasted(site, refused.err, "run: "))
+    assert (refused.code, again["spec"]) == (6, first["spec"] | {"source": {"key": f"vault/prod/{KEY}"}})
+
+
+def test_a_warning_reaches_status_event_and_receiver(site):
+    """`status` shows it, too."""
+    site.node.decide(site.namespace, "bao", pod_fates.Succeeds(warnings=("it lacks 88 records",)))
+    site.add()
+    ask_for_restore(site, "back")
+    site.plane.create(f"/api/v1/namespaces/{site.namespace}/configmaps", {"metadata": {"name": "told"}})
+    site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
+    with Hook() as hook:
+        options = [f"--notify={hook.address}", "--notify-config-map=told"]
+        operator = site.operator("telling", lease=True, options=options)
+        operator.start()
+        until_phase(site, "back", "Completed")
+        site.until("the event", lambda: "RunWarning" in told_at_restore(site, "back"))
+        site.until("the notification", hook.told)
+        operator.stop()
+    assert hook.told() == [("firing", "RunWarning", f"{site.namespace}/bao")]
+    shown = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=site.plane.kubeconfig)
+    assert "it lacks 88 records" in shown.out
