@@ -11,6 +11,7 @@ from tests.flows.limited_stores import OverwritingStore, RenamingStore, Uncondit
 from tests.flows.site import EARLIER, PREFIX, Site
 from tests.flows.site import KEY as BACKUP
 
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
@@ -457,6 +458,17 @@ def test_two_clusters_that_share_the_folder() -> None:
     assert line.state is P
     assert "another" in line.remedy
     assert "share this folder" in line.remedy
+
+
+def test_the_safety_backup_of_a_recovery() -> None:
+    """It has the id of the empty server that the restore overwrote, and is no cause for a warning."""
+    site = Checked()
+    site.run(key=BACKUP)
+    emptied = ClusterIdentity(namespace="default", name="prod", id="another")
+    rewrite(site, BACKUP, cluster=emptied, trigger=Trigger.PRE_RESTORE)
+    lines = site.check_flow().run().lines
+    assert tuple(line.name for line in lines) == ALL
+    assert not any("another" in line.remedy for line in lines)
 
 
 def test_backups_that_are_gone() -> None:

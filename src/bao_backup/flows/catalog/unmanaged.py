@@ -8,7 +8,7 @@ from contextlib import suppress
 from itertools import islice
 
 from bao_backup.core.catalog.attestation import PublicKey
-from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.listing import ClusterBackups, catalogue_of_all
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
@@ -84,7 +84,9 @@ def _misfits(
     def misfit(key: str) -> Misfit | None:
         try:
             receipt = read_receipt(store, key)
-            if cluster_id and receipt.cluster.id not in {"", cluster_id}:
+            # A safety backup holds whatever a restore overwrote, such as the empty server of a recovery.
+            safety = receipt.trigger is Trigger.PRE_RESTORE
+            if cluster_id and not safety and receipt.cluster.id not in {"", cluster_id}:
                 others.add(receipt.cluster.id)
                 return Misfit.OTHER_CLUSTER
             if trusted:
