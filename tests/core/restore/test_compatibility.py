@@ -26,6 +26,7 @@ from bao_backup.core.restore.compatibility import (
     compare_members,
     compare_seals,
     compare_versions,
+    may_be_of_other_nodes,
     snapshot_version,
 )
 from bao_backup.core.restore.preconditions import (
@@ -256,25 +257,30 @@ def test_other_keys_are_likely_where_the_cluster_is_another(force: bool, told: b
     assert ("likely to refuse it without force: true (--force)" in warning) == told
 
 
+OWN = tuple(server.address for server in CONTENTS.meta.servers)
+
+
 @pytest.mark.parametrize(
-    ("receipt", "leader", "nodes", "force", "warned"),
+    ("receipt", "leader", "members", "keys", "other"),
     [
-        (RECEIPT, LEADER, 3, True, False),
-        (RECEIPT, replace(LEADER, cluster_id="x"), 3, True, True),
-        (None, LEADER, 3, True, True),
-        (None, LEADER, 1, True, False),
-        (None, LEADER, 3, False, False),
+        (RECEIPT, LEADER, (*OWN, "new:8201"), "rekeyed", False),
+        (RECEIPT, LEADER, None, "", False),
+        (RECEIPT, LEADER, ("copy:8201",), CONTENTS.inventory.key_generation, True),
+        (RECEIPT, replace(LEADER, cluster_id="x"), OWN, "", True),
+        (None, LEADER, OWN, CONTENTS.inventory.key_generation, False),
+        (None, LEADER, OWN, "other", True),
+        (None, LEADER, None, "", True),
     ],
 )
-def test_nodes_of_a_source_that_lives_turn_others_away(
-    receipt: Receipt | None, leader: Leader, nodes: int, force: bool, warned: bool
-) -> None:
-    """Only by force, into several nodes, from another cluster."""
-    listed = [node(NodeState.STANDBY)] * nodes
-    warnings = compare_members(CONTENTS, receipt, leader, listed, force=force)
-    assert bool(warnings) == warned
-    if warned:
-        assert CONTENTS.meta.servers[0].address in warnings[0]
+def test_whether_a_backup_is_from_other_nodes(receipt, leader, members, keys, other) -> None:
+    """By the cluster's id and its members; without a receipt, by its keys."""
+    assert may_be_of_other_nodes(CONTENTS, receipt, leader, members, keys) is other
+
+
+@pytest.mark.parametrize(("members", "warned"), [(("a", "b", "c"), True), (None, True), (("a",), False)])
+def test_nodes_of_a_source_that_lives_turn_others_away(members, warned: bool) -> None:
+    """Only a cluster that is known to be one node is safe from that."""
+    assert [OWN[0] in warning for warning in compare_members(CONTENTS, members)] == [True] * warned
 
 
 # --- rights -------------------------------------------------------------------------------------

@@ -20,9 +20,15 @@ TODAY, THEN = "today's unseal keys", "the unseal keys of the time of the backup"
 @pytest.mark.parametrize(
     ("seals", "how", "says", "keys", "all_restart"),
     [
-        ((ONE, ONE), "plain", "today's unseal keys open it, as before", TODAY, False),
-        ((TRANSIT, ONE), "plain", "today's unseal keys open it, as before", TODAY, False),
-        ((ONE, TRANSIT), "plain", "today's seal opens it, as before", "", False),
+        ((ONE, ONE), "plain, same keys", "today's unseal keys open it, as before", TODAY, False),
+        ((TRANSIT, TRANSIT), "plain, same keys", "today's seal opens it, as before", "", False),
+        ((ONE, ONE), "plain", "after a rekey it needs the unseal keys of that time", TODAY, False),
+        ((ONE, ONE), "plain, unknown keys", "today's unseal keys is not known", TODAY, False),
+        ((ONE, FIVE), "plain", "NOT today's: the server will refuse it", TODAY, False),
+        ((ONE, ONE), "plain, other cluster", "NOT today's: the server will refuse it", TODAY, False),
+        ((TRANSIT, ONE), "plain", "needs its own seal (transit)", TODAY, False),
+        ((ONE, TRANSIT), "plain", "needs its own seal (shamir", "", False),
+        ((TRANSIT, TRANSIT), "plain", "refuses the backup unless today's seal has its key", "", False),
         ((ONE, ONE), "same keys", "today's unseal keys open it, as before", TODAY, False),
         ((TRANSIT, TRANSIT), "same keys", "today's seal opens it, as before", "", False),
         ((ONE, ONE), "changed keys", "whether they are today's is not known", THEN, False),
@@ -40,15 +46,17 @@ def test_which_keys_open_it_afterwards(seals, how, says, keys, all_restart):
     proposal = Proposal(
         namespace="default",
         name="prod",
-        leader=replace(LEADER, cluster_id="other") if how == "other cluster" else LEADER,
+        leader=replace(LEADER, cluster_id="other") if "other cluster" in how else LEADER,
         nodes=(),
         seal=seals[1],
         stored=Stored(key="key", size=1, modified=datetime(2026, 1, 1, tzinfo=UTC)),
         location="here",
         contents=replace(CONTENTS, inventory=inventory),
         receipt=RECEIPT,
-        force=how != "plain",
-        server_keys=inventory.key_generation if how == "same keys" else "other",
+        force="plain" not in how,
+        server_keys=inventory.key_generation if "same keys" in how else "" if "unknown" in how else "other",
     )
     assert says in proposal.keys_in_words
+    assert ("as before" in proposal.keys_in_words) == ("same keys" in how)
+    assert not (proposal.other_keys and "plain" in how)
     assert (unseal_with(proposal), ends_sealed(proposal)) == (keys, all_restart)

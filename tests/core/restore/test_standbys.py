@@ -72,11 +72,11 @@ def test_nodes_that_match_no_member(states, forwarding, count):
 @pytest.mark.parametrize(
     ("name", "host", "namespace", "restart"),
     [
-        ("uuid", "openbao-1.openbao-internal", "", "`kubectl delete pod openbao-1`"),
-        ("uuid", "openbao-1.openbao-internal", "sec", "`kubectl -n sec delete pod openbao-1`"),
-        ("uuid", "prod-2.prod.own.svc.cluster.local", "sec", "`kubectl -n own delete pod prod-2`"),
-        ("prod-2", "10.0.0.7", "sec", "`kubectl -n sec delete pod prod-2`"),
-        ("vault-1", "vault-1.example", "", "on vault-1.example run `systemctl restart openbao`"),
+        ("uuid", "openbao-1.openbao-internal", "", "kubectl delete pod openbao-1"),
+        ("uuid", "openbao-1.openbao-internal", "sec", "kubectl -n sec delete pod openbao-1"),
+        ("uuid", "prod-2.prod.own.svc.cluster.local", "sec", "kubectl -n own delete pod prod-2"),
+        ("prod-2", "10.0.0.7", "sec", "kubectl -n sec delete pod prod-2"),
+        ("vault-1", "vault-1.example", "", "systemctl restart openbao"),
     ],
 )
 @pytest.mark.parametrize("keys", ["today's unseal keys", ""])
@@ -86,9 +86,24 @@ def test_the_commands(name, host, namespace, restart, keys):
     stale = StaleStandbys(nodes=(node,), unseal_with=keys, namespace=namespace)
     order, commands = restart_steps(stale)
     assert "one standby at a time" in order
-    assert restart in commands
+    assert commands.splitlines()[1] == f"    {restart}"
     assert ("operator unseal" in commands) == ("must then be unsealed" in forecast(stale)) == bool(keys)
     assert f"{name} ({host}:8201, non-voter)" in headline(stale)
+
+
+@pytest.mark.parametrize(
+    ("more", "between"), [(0, []), (None, ["restart each further standby in the same way"])]
+)
+def test_the_leader_restarts_last(more, between):
+    """Also after the standbys that are not named. Vault's commands name its own program."""
+    nodes = (Standby(name="b", address=B),)
+    stale = StaleStandbys(nodes=nodes, more=more, leader=Standby(name="a", address=A), product="Vault")
+    order, first, *others, last = restart_steps(stale)
+    assert (first[:2], others, last[:2]) == ("b:", between, "a:")
+    assert "leave the leader" not in order
+    assert last.splitlines()[1::2] == ["    systemctl restart vault", f"    vault status -address={A}"]
+    assert headline(stale).startswith("restart every node")
+    assert "policies" not in headline(stale) + forecast(stale)
 
 
 def test_a_member_that_the_leader_does_not_hear_from_comes_first():
@@ -116,7 +131,8 @@ def test_what_a_restore_undid():
     same = {"sys/policy/same": b"1", f"logical/{'1' * 36}/x": b"1"}
     before = same | {"sys/policy/changed": b"1", "namespaces/n/sys/policy/added": b"1"}
     backup = same | {"sys/policy/changed": b"2", f"namespaces/n/auth/{UUID}/config": b"1"}
-    assert find_undone(records(before), records(backup)) == ({"changed", "added"}, {UUID})
+    assert find_undone(records(before), records(backup)) == ({"changed", "added"}, {UUID}, False)
+    assert find_undone(*(records({"core/cluster/local/info": info}) for info in (b"1", b"2"))).identity
 
 
 @pytest.mark.parametrize(

@@ -29,6 +29,7 @@ from bao_backup.core.errors.server import (
     LoginError,
     ServerThrottledError,
     ServerUntrustedError,
+    SnapshotCutOffError,
     SnapshotDeniedError,
 )
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageUnavailableError
@@ -63,6 +64,7 @@ BAO = [
     "login",
     "capabilities",
     "nodes",
+    "snapshot",  # its head names the server's keys
     "members",
     # a person says yes; the safety backup
     "find_leader",
@@ -242,8 +244,9 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
     "the leader lost at the capabilities": ("capabilities", 1, LOST, None),
     "the leader lost when it is asked for its members": ("members", 1, LOST, None),
     "the leader lost at the safety backup's login": ("login_facts", 1, LOST, None),
-    "a snapshot that is denied": ("snapshot", 1, SnapshotDeniedError("read", "403"), SafetyBackupError),
-    "the leader lost at the snapshot": ("snapshot", 1, LOST, None),
+    "the server's keys cannot be read": ("snapshot", 1, SnapshotCutOffError("read", "reset"), None),
+    "a snapshot that is denied": ("snapshot", 2, SnapshotDeniedError("read", "403"), SafetyBackupError),
+    "the leader lost at the snapshot": ("snapshot", 2, LOST, None),
     "the leader lost before the submission": ("login_facts", 2, LOST, None),
     "the leader lost when it is given a marker": ("write_marker", 1, LOST, None),
     "a submission that is denied": ("restore", 1, RestoreDeniedError("send", "403"), RestoreDeniedError),
@@ -254,8 +257,8 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
     "the leader lost when it is asked whether it knows the login": ("login_facts", 3, LOST, None),
     "the leader lost at a login again": ("login", 2, LOST, None),
     "a login again that is refused": ("login", 2, LoginError("log in", "403"), None),
-    "a snapshot to compare that is denied": ("snapshot", 2, SnapshotDeniedError("read", "403"), None),
-    "the leader lost at the snapshot to compare": ("snapshot", 2, LOST, None),
+    "a snapshot to compare that is denied": ("snapshot", 3, SnapshotDeniedError("read", "403"), None),
+    "the leader lost at the snapshot to compare": ("snapshot", 3, LOST, None),
 }
 
 
@@ -303,7 +306,7 @@ def test_the_executor_dies_at_a_call_of_the_cluster(call: Call, lost_answer: boo
         site.cluster.look()
     assert site.data() == ("old" if submitted else "new")
     assert site.cluster.submissions == int(submitted)
-    assert bool(site.way_back()) == (call.place >= BAO.index("find_leader", 8))
+    assert bool(site.way_back()) == (call.place >= BAO.index("find_leader", 9))
 
 
 @pytest.mark.parametrize("after", [0, 1, 1000, -1])

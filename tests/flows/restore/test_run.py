@@ -69,6 +69,7 @@ def test_a_proposal_touches_nothing() -> None:
             "login",
             "capabilities",
             "nodes",
+            "snapshot",
             "members",
         ]
         size = f"{len(site.old) / 1024:.1f} KiB"

@@ -15,6 +15,7 @@ from bao_backup.flows.restore.standbys import check_nodes
 
 NOTHING = Undone(frozenset(), frozenset())
 MOUNTS = "sys/mounts"
+INDEX = "raft_applied_index"
 
 
 class TwoStandbys:
@@ -36,7 +37,11 @@ class TwoStandbys:
         servers = [{"node_id": name, "address": f"host:{name}", "voter": True} for name in "123"]
         usual = {
             "sys/storage/raft/configuration": {"config": {"servers": servers}},
-            "sys/leader": {"is_self": node.address == A, "leader_cluster_address": "https://host:1"},
+            "sys/leader": {
+                "is_self": node.address == A,
+                "leader_cluster_address": "https://host:1",
+                INDEX: 9,
+            },
         }
         assert login or path in ("sys/leader", "sys/internal/ui/mounts")
         answer = self.special.get((node.address, path), OwnAnswer(200, usual.get(path, {})))
@@ -57,6 +62,8 @@ def states(bao, undone=NOTHING):
         ({}, "fresh", "fresh"),
         ({(B, MOUNTS): OwnAnswer(307, {})}, "fresh", "fresh"),
         ({(B, MOUNTS): OwnAnswer(500, {})}, "not checked", "fresh"),
+        ({(B, "sys/leader"): OwnAnswer(200, {})}, "not checked", "fresh"),
+        ({(B, "sys/leader"): OwnAnswer(200, {INDEX: 10})}, "fresh", "fresh"),
         ({(B, MOUNTS): None}, "not checked", "fresh"),
         ({(each, MOUNTS): OwnAnswer(403, {}) for each in (A, B, C)}, "not checked", "not checked"),
     ],
@@ -64,6 +71,13 @@ def states(bao, undone=NOTHING):
 def test_a_missing_answer_is_no_evidence(special, of_b, of_c):
     """Nor are equal refusals."""
     assert states(TwoStandbys(special)) == {A: "fresh", B: of_b, C: of_c}
+
+
+def test_a_node_that_is_behind_is_stale():
+    """Although it forwards every request, or all of its answers equal the leader's."""
+    special = {(each, "sys/leader"): OwnAnswer(200, {INDEX: 8}) for each in (B, C)}
+    special[B, "sys/internal/ui/mounts"] = OwnAnswer(307, {})
+    assert states(TwoStandbys(special)) == {A: "fresh", B: "stale", C: "stale"}
 
 
 def test_without_the_data_from_before():

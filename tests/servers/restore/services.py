@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import threading
 from pathlib import Path
@@ -10,6 +11,7 @@ from pathlib import Path
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import RaftNode
 from tests.harness.page import Terminal
+from tests.servers.restore.disaster_person import KEY_ASKED
 
 _SYSTEMCTL = """#!/bin/sh
 echo "$1 $BAO_ADDR" > "{folder}/orders" && read -r answer < "{folder}/answers" && [ "$answer" = done ]
@@ -22,7 +24,8 @@ class Console:
     def __init__(self, folder: Path, cluster: RaftCluster) -> None:
         self._folder, self._cluster = folder, cluster
         (folder / "bin").mkdir(parents=True)
-        (folder / "bin/bao").symlink_to(cluster.binary)
+        for name in ("bao", "vault"):
+            (folder / "bin" / name).symlink_to(cluster.binary)
         (folder / "bin/systemctl").write_text(_SYSTEMCTL.format(folder=folder))
         (folder / "bin/systemctl").chmod(0o700)
         for name in ("orders", "answers"):
@@ -36,6 +39,17 @@ class Console:
     def go_to(self, node: RaftNode) -> None:
         """Work on this node's machine."""
         self.terminal.paste(f"export BAO_ADDR={node.url} VAULT_ADDR={node.url}")
+
+    def follow(self, printed: str) -> list[str]:
+        """Paste the commands that were printed for each node, on its machine. Returns the nodes' names."""
+        steps = re.findall(r"^next: (node\d): on \S+ run:\n((?:    .*\n)+)", printed, re.MULTILINE)
+        for name, commands in steps:
+            node = next(node for node in self._cluster.nodes if node.name == name)
+            self.go_to(node)
+            keys = [(KEY_ASKED, self._cluster.unseal_key)] if "unseal" in commands else []
+            done = self.terminal.paste(commands, keys)
+            assert done.failed == "", done.printed
+        return [name for name, _ in steps]
 
     def stop(self) -> None:
         """End the shell, and the service manager."""

@@ -91,7 +91,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
         assert [node for node in cluster.nodes if f"{node.name} ({node.url})" in first] == standbys
         assert [answers_of(node, cluster, app) for node in standbys] == [(200, 404)] * 2
         find_each_difference(cluster, console, former)
-        follow(printed, cluster, console)
+        console.follow(printed)
         found = run(console, re.search(r"^find out: (.*)$", printed, re.MULTILINE)[1])
         assert found.count(": fresh: ") == 3, found
         assert "restart" not in found
@@ -153,15 +153,6 @@ def find_each_difference(cluster: RaftCluster, console: Console, command: str) -
         assert (standby["state"], other["state"]) == ("stale", "not checked"), standby
         assert f"for {path}" in standby["why"]
         cure()
-
-
-def follow(printed: str, cluster: RaftCluster, console: Console) -> None:
-    """Run the commands that the restore printed for each node."""
-    for name, commands in re.findall(r"^next: (node\d): on \S+ run (.*)$", printed, re.MULTILINE):
-        console.go_to(next(node for node in cluster.nodes if node.name == name))
-        for command in re.findall(r"`(.*?)`", commands):
-            run(console, command, *([(KEY_ASKED, cluster.unseal_key)] if "unseal" in command else []))
-        cluster.settle()
 
 
 def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:

@@ -13,7 +13,7 @@ from bao_backup.core.errors.restore import (
 )
 from bao_backup.core.products import product_of_version
 from bao_backup.core.restore.settings import BackupChoice
-from bao_backup.core.server.nodes import Leader, Node
+from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
 from bao_backup.core.snapshot.inventory import version_order
 
@@ -174,33 +174,69 @@ def compare_seals(
     return (f"{both}: {CONFIGURE_SEAL}",)
 
 
-def compare_clusters(receipt: Receipt | None, leader: Leader, *, own: bool, force: bool) -> tuple[str, ...]:
-    """Warnings about the origin of the backup. `own`: it is in the cluster's own folder."""
+def compare_clusters(
+    receipt: Receipt | None, leader: Leader, *, own: bool, force: bool, automatic: bool = False
+) -> tuple[str, ...]:
+    """Warnings about the origin of the backup.
+
+    Args:
+        receipt: of the backup.
+        leader: of the server.
+        own: the backup is in the cluster's own folder.
+        force: whether the restore is forced.
+        automatic: the backup has an automatic seal. With its key, a server needs no force.
+    """
     if receipt is None:
         return ("it has no receipt: only its own checksums prove it, and its cluster is unknown",)
     there = receipt.cluster
     if is_foreign(receipt, leader):
         words = f"it is of another cluster ({there.namespace}/{there.name}, id {there.id})"
         refused = "a server with other keys is likely to refuse it without force: true (--force)"
-        return (words if force else f"{words}: {refused}",)
+        return (words if force or automatic else f"{words}: {refused}",)
     if not own:
         return (f"it is of another folder than the cluster's own ({there.namespace}/{there.name})",)
     return ()
 
 
-def compare_members(
-    contents: Contents, receipt: Receipt | None, leader: Leader, nodes: Sequence[Node], *, force: bool
-) -> tuple[str, ...]:
-    """Warnings about the nodes in the snapshot, if it may be from another cluster.
+def may_be_of_other_nodes(
+    contents: Contents,
+    receipt: Receipt | None,
+    leader: Leader,
+    members: Sequence[str] | None,
+    server_keys: str,
+) -> bool:
+    """Whether the backup is, or may be, from other nodes than the server's.
+
+    Args:
+        contents: of the backup.
+        receipt: of the backup.
+        leader: of the server.
+        members: the Raft addresses of the server. None if they are unknown.
+        server_keys: the key generation of the server's data. Empty if it is unknown.
+    """
+    theirs = {server.address for server in contents.meta.servers}
+    # A restored copy has the id and the keys of its source, but nodes of its own.
+    if is_foreign(receipt, leader) or (members and theirs and theirs.isdisjoint(members)):
+        return True
+    if receipt is not None and receipt.cluster.id and leader.cluster_id:
+        return False
+    return not server_keys or server_keys != contents.inventory.key_generation
+
+
+def compare_members(contents: Contents, members: Sequence[str] | None) -> tuple[str, ...]:
+    """Warnings about the nodes in a snapshot from other nodes. `members` are the server's, if they are known.
 
     After the restore, a standby looks for its leader among these nodes. If one of them still runs, it removes
     the standby for good (docs/decisions/0011-how-a-restore-ends.md).
     """
-    of_this_one = receipt is not None and bool(leader.cluster_id) and receipt.cluster.id == leader.cluster_id
-    if not force or of_this_one or len(nodes) < 2:
+    if members is not None and len(members) == 1:
         return ()
     named = ", ".join(server.address for server in contents.meta.servers) or "it does not name them"
-    return (f"the nodes in the snapshot ({named}) must be gone, or out of reach of the cluster's own",)
+    warning = (
+        f"the nodes in the snapshot ({named}) must be gone, or out of reach of the cluster's own: a standby"
+        " that reaches one of them may be removed from its cluster for good"
+    )
+    return (warning,)
 
 
 def is_foreign(receipt: Receipt | None, leader: Leader) -> bool:

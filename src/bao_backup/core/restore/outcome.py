@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import (
+    RestoreNotAppliedError,
+    RestoreRefusedError,
+    RestoreSealedError,
+    RestoreUnknownError,
+)
 from bao_backup.core.restore.compatibility import CONFIGURE_SEAL
 from bao_backup.core.restore.evidence import Evidence
 from bao_backup.core.restore.health import HealthSample, Submitted
 from bao_backup.core.restore.preconditions import MARKER_PATH
-from bao_backup.core.restore.standbys import headline, restart_steps
+from bao_backup.core.restore.standbys import BEFORE_OTHERS_JOIN, headline, restart_steps
 from bao_backup.core.server.nodes import NodeState, StaleStandbys
+from bao_backup.core.snapshot.contents import Inventory
 
 #: The command that finds out later; its other options are those of the restore.
 FIND_OUT = "bao-backup restore --find-out"
@@ -28,6 +34,7 @@ def next_steps(
     automatic: bool = False,
     other_seal: bool = False,
     stale: StaleStandbys | None = None,
+    old_tls_key: bool = False,
 ) -> tuple[str, ...]:
     """The steps that remain for a person once the server has the backup's data, the most urgent first.
 
@@ -36,7 +43,8 @@ def next_steps(
         other_keys: the unseal keys of the backup's time differ from those before the restore.
         automatic: the backup has an automatic seal.
         other_seal: the servers have another kind of seal than the backup.
-        stale: the standbys that need a restart.
+        stale: the nodes that need a restart.
+        old_tls_key: the leader may have kept its former Raft TLS key.
     """
     sealed = [node.address for node in sample.nodes if node.state is NodeState.SEALED]
     keys = "the unseal keys of the time of the backup"
@@ -45,6 +53,8 @@ def next_steps(
         unseal = (f"restart {', '.join(sealed)}: it is sealed, and unseals itself with the backup's seal",)
     configure = (f"on each server, {CONFIGURE_SEAL}",) if other_seal else ()
     first = (headline(stale), *configure, *restart_steps(stale)) if stale else configure
+    if old_tls_key and not stale:
+        first += (BEFORE_OTHERS_JOIN,)
     count = (f"from the next start on only {keys} open the server: keep them, or rekey now",)
     return (*first, *unseal, *(count if other_keys else ()), _GONE)
 
@@ -52,6 +62,18 @@ def next_steps(
 def doubts(evidence: Evidence) -> tuple[str, ...]:
     """Warnings about data that the evidence of a restore does not cover."""
     return (f"{evidence.doubt}; {FIND_OUT} compares again",) if evidence.doubt else ()
+
+
+def explain_refusal(error: RestoreRefusedError, inventory: Inventory) -> RestoreRefusedError:
+    """The refusal without the advice to use force, if the backup has an automatic seal."""
+    if error.hint != error.default_hint or inventory.seal is None or not inventory.seal.automatic:
+        return error
+    hint = (
+        "nothing was applied; restore into a server whose seal has the very key of the backup's"
+        f" ({inventory.seal_in_words}), and may decrypt with it; do not force the restore: without that key"
+        " the server would lose its data and stay sealed"
+    )
+    return RestoreRefusedError(error.doing, error.why, hint=hint, details=error.details)
 
 
 def sealed_error(

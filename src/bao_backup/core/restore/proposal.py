@@ -11,6 +11,12 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words, size_in_words, time_in_words
 from bao_backup.core.values import Moment, Value
 
+_RECOVERY = "the recovery keys are those from the time of the backup"
+_UNKNOWN_SEAL_KEY = (
+    "; whether today's seal has that key is not known: if not, the server stays sealed, whereas without force"
+    " it would refuse the backup"
+)
+
 
 class Proposal(Value, frozen=True, kw_only=True):
     """A verified backup, and the server that it would overwrite. Nothing was changed yet."""
@@ -32,8 +38,10 @@ class Proposal(Value, frozen=True, kw_only=True):
     force: bool = False
     #: The addresses of all Raft members of the server. None if the login may not ask for them.
     members: tuple[str, ...] | None = None
-    #: The key generation of the server's data. Empty if it is unknown. Only read for a forced restore.
+    #: The key generation of the server's data. Empty if it is unknown.
     server_keys: str = ""
+    #: Whether the backup is, or may be, from other nodes, and the server may accept it.
+    of_other_nodes: bool = False
     #: The location of the safety backup: "s3://bucket/prefix". Empty: there is none.
     safety: str = ""
     #: The standbys that will need a restart. None if there are none, or if every server will need one.
@@ -45,7 +53,7 @@ class Proposal(Value, frozen=True, kw_only=True):
     def other_keys(self) -> bool:
         """Whether the server will need other unseal keys than today's, as far as known."""
         inventory = self.contents.inventory
-        if inventory.seal is not None and inventory.seal.automatic:
+        if not self.force or (inventory.seal is not None and inventory.seal.automatic):
             return False
         return bool(self.server_keys and inventory.key_generation) and (
             self.server_keys != inventory.key_generation
@@ -54,8 +62,11 @@ class Proposal(Value, frozen=True, kw_only=True):
     @property
     def seals(self) -> bool:
         """Whether the restore may seal the server: it is forced, and the keys may differ."""
-        backup = self.contents.inventory.key_generation
-        return self.force and not (backup and backup == self.server_keys)
+        return self.force and not self._same_keys
+
+    @property
+    def _same_keys(self) -> bool:
+        return bool(self.server_keys) and self.server_keys == self.contents.inventory.key_generation
 
     @property
     def nodes_in_words(self) -> str:
@@ -79,22 +90,40 @@ class Proposal(Value, frozen=True, kw_only=True):
     @property
     def keys_in_words(self) -> str:
         """Name the keys that open the server afterwards. Without force, it refuses a backup of others."""
-        inventory = self.contents.inventory
-        recovery = "the recovery keys are those from the time of the backup"
-        if not self.seals and self.seal.automatic:
-            return f"afterwards today's seal opens it, as before; {recovery}"
-        if not self.seals:
+        if self._same_keys and not self.seal.automatic:
             return "afterwards today's unseal keys open it, as before"
+        if self._same_keys:
+            return f"afterwards today's seal opens it, as before; {_RECOVERY}"
+        return self._keys_by_force() if self.force else self._keys_without_force()
+
+    def _keys_by_force(self) -> str:
+        inventory = self.contents.inventory
         if inventory.seal is None:
             return "afterwards the keys from the time of the backup open it; which they are is not known"
         if inventory.seal.automatic:
             same_kind = inventory.seal.type == self.seal.type
-            today = "; whether today's seal has that key is not known" if same_kind else ", and NOT today's"
-            return f"afterwards the backup's seal opens it ({inventory.seal_in_words}){today}; {recovery}"
+            today = _UNKNOWN_SEAL_KEY if same_kind else ", and NOT today's"
+            return f"afterwards the backup's seal opens it ({inventory.seal_in_words}){today}; {_RECOVERY}"
         of_backup = "afterwards the unseal keys from the time of the backup open it"
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
             return f"{of_backup}, and NOT today's" + " seal" * self.seal.automatic
         return f"{of_backup}; whether they are today's is not known"
+
+    def _keys_without_force(self) -> str:
+        """What is known of keys that are not known to be today's. The server checks them itself."""
+        inventory = self.contents.inventory
+        if inventory.seal is not None and inventory.seal.type != self.seal.type:
+            return f"the backup needs its own seal ({inventory.seal_in_words}): the server will refuse it"
+        if self.seal.automatic:
+            return f"the server refuses the backup unless today's seal has its key; {_RECOVERY}"
+        if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
+            return "the backup needs the unseal keys of its time, and NOT today's: the server will refuse it"
+        if self.server_keys and inventory.key_generation:
+            return (
+                "the backup is from a time with other keys: after a rekey it needs the unseal keys of that"
+                " time, and the server will refuse it; a rotation of the root key alone does no harm"
+            )
+        return "whether the backup has today's unseal keys is not known: if not, the server will refuse it"
 
     def lines(self) -> tuple[str, ...]:
         """Describe the restore for a log, one fact per line, warnings last."""
@@ -154,7 +183,7 @@ class CompletedRestore(Value, frozen=True, kw_only=True):
     evidence: str = ""
     #: The key of the safety backup. Empty without one.
     safety_key: str = ""
-    #: The next steps for a person.
+    #: The next steps for a person. The commands of a step follow it, each on a line of its own.
     next_steps: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     #: The standbys that answer with old policies and mounts until they are restarted.

@@ -36,6 +36,7 @@ _ROOT_PATHS = ("sys/audit", "sys/config/cors")
 _COMPARED_TYPES = frozenset(
     {"approle", "cubbyhole", "generic", "identity", "kv", "system", "token", "transit", "userpass"}
 )
+_CLUSTER_KEY = b"core/cluster/local/info"
 _POLICY_KEY = re.compile(rb"(?:namespaces/[^/]+/)?sys/policy/(.+)")
 _MOUNT_KEY = re.compile(rb"(?:namespaces/[^/]+/)?(?:logical|auth)/([0-9a-f-]{36})/")
 
@@ -54,6 +55,8 @@ class NodeCheck(Value, frozen=True, kw_only=True):
     node: Standby
     state: Freshness
     why: str
+    #: Whether it does not receive the leader's writes.
+    behind: bool = False
 
     def describe(self) -> str:
         """One line for people."""
@@ -67,11 +70,13 @@ class Undone(NamedTuple):
     policies: frozenset[str]
     #: The uuids of mounts.
     mounts: frozenset[str]
+    #: Whether it replaced the cluster's identity: the backup is from another cluster.
+    identity: bool = False
 
 
 def find_undone(before: Iterable[Record], backup: Iterable[Record]) -> Undone:
     """Compare the records from before a restore with the backup's. Both are sorted by key."""
-    policies, mounts = set(), set()
+    policies, mounts, identity = set(), set(), False
     for key, group in groupby(merge(before, backup), key=lambda record: record.key):
         first, *other = group
         if other == [first]:
@@ -80,7 +85,9 @@ def find_undone(before: Iterable[Record], backup: Iterable[Record]) -> Undone:
             policies.add(policy[1].decode(errors="replace"))
         elif mount := _MOUNT_KEY.match(key):
             mounts.add(mount[1].decode())
-    return Undone(frozenset(policies), frozenset(mounts))
+        elif key == _CLUSTER_KEY:
+            identity = True
+    return Undone(frozenset(policies), frozenset(mounts), identity)
 
 
 def paths_to_compare(

@@ -1,32 +1,45 @@
-"""The standbys that need a restart after a restore, and the commands for it.
+"""The nodes that need a restart after a restore, and the advice for it.
 
 From 2.5 on, an OpenBao standby answers reads itself. A snapshot replaces its storage, but not the policies,
-mounts and identities in its memory (docs/decisions/0031-standbys-after-a-restore.md).
+mounts and identities in its memory. After another cluster's snapshot, every running node of both products
+may also keep its Raft TLS key (docs/decisions/0031-standbys-after-a-restore.md).
 """
 
 from __future__ import annotations
 
-import re
-import shlex
 from collections.abc import Container, Iterable, Mapping, Sequence
-from urllib.parse import urlsplit
 
 from bao_backup.core.errors.base import one_line
-from bao_backup.core.products import OPENBAO
+from bao_backup.core.products import OPENBAO, VAULT
+from bao_backup.core.restore.node_commands import (
+    authority_of,
+    find_pod,
+    host_of,
+    namespace_in,
+    restart_pod,
+    restart_service,
+    with_commands,
+)
 from bao_backup.core.server.nodes import Leader, Node, NodeState, StaleStandbys, Standby
 from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.snapshot.inventory import version_order
 
 _FIRST_VERSION = (2, 5)
-#: A pod of a StatefulSet, as the Helm chart and the OpenBao operator name it in the Raft configuration.
-_POD_NAME = re.compile(r"[a-z0-9][a-z0-9-]*-\d+")
-_POD = re.compile(rf"({_POD_NAME.pattern})\.(?:[a-z0-9-]+-internal|[a-z0-9-]+\.[a-z0-9-]+\.svc(?:\..*)?)")
-_SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc\b")
 _STALE = "answer with the policies, mounts and identities from before the restore"
+_OLD_KEY = (
+    "after another cluster's backup the running nodes may keep their former Raft TLS key, which cuts them off"
+    " from every node that starts later"
+)
 #: For whoever cannot count the nodes.
 IF_ANY = (
     f"if this is OpenBao 2.5 or later and has standbys, restart them afterwards: until then they {_STALE}"
 )
+IF_SEVERAL = (
+    "if the cluster has several nodes, restart every node afterwards, one at a time and the leader last:"
+    f" {_OLD_KEY}"
+)
+#: For a cluster of one node.
+BEFORE_OTHERS_JOIN = f"restart the server once before another node joins it: {_OLD_KEY}"
 
 
 def standbys_serve_reads(leader: Leader) -> bool:
@@ -36,56 +49,71 @@ def standbys_serve_reads(leader: Leader) -> bool:
 
 def namespace_of_servers(addresses: Sequence[str], of_job: str) -> str:
     """The Kubernetes namespace that an address names, else that of the restore's Job, if there is one."""
-    service = _SERVICE.search(" ".join(addresses))
-    return service[1] if service else of_job
+    return namespace_in(" ".join(addresses)) or of_job
 
 
 def headline(stale: StaleStandbys) -> str:
     """The first thing to know after the restore."""
+    if stale.leader:
+        return f"restart {_every_node(stale, stale.leader)}: the data is restored, but {_why_all(stale)}"
     return f"restart the standbys {stale.names}: the data is restored, but until then they {_STALE}"
 
 
 def forecast(stale: StaleStandbys) -> str:
     """What to know before the restore."""
     then = f"must then be unsealed with {stale.unseal_with}" if stale.unseal_with else "unseal themselves"
+    if stale.leader:
+        return f"afterwards restart {_every_node(stale, stale.leader)}; they {then}; {_why_all(stale)}"
     return f"afterwards the standbys {stale.names} need a restart, and {then}; until then they {_STALE}"
 
 
+def _every_node(stale: StaleStandbys, leader: Standby) -> str:
+    return f"every node, first the standbys {stale.names} and then the leader {leader.describe()}"
+
+
+def _why_all(stale: StaleStandbys) -> str:
+    return _OLD_KEY if stale.product == VAULT else f"{_OLD_KEY}, and the standbys may {_STALE}"
+
+
 def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
-    """The order, and the commands for each node."""
-    keys = f"; repeat unseal for each key, with {stale.unseal_with}" if stale.unseal_with else ""
-    order = (
-        "do not restore again, and leave the leader running; to keep the quorum, restart one standby at a"
-        f" time in this order, and go on 15 s after it is unsealed again{keys}"
-    )
+    """The order, and then a step for each node, with a line for each of its commands."""
+    if stale.leader:
+        order = (
+            "do not restore again; restart one node at a time in this order, and do not stop halfway: the"
+            " restarted nodes find no leader until they are the majority, and then elect one"
+        )
+    else:
+        order = (
+            "do not restore again, and leave the leader running; to keep the quorum, restart one standby at a"
+            " time in this order"
+        )
+    if stale.unseal_with:
+        order += f"; unseal each with {stale.unseal_with}"
     if sum(node.voter for node in stale.nodes) == 1 and stale.more == 0:
         order += "; a cluster of only two voters pauses meanwhile"
-    return (order, *(one_line(_restart_of(node, stale)) for node in stale.nodes))
+    steps = [_restart_of(node, stale) for node in stale.nodes]
+    if stale.leader:
+        steps += [] if stale.more == 0 else ["restart each further standby in the same way"]
+        steps.append(_restart_of(stale.leader, stale))
+    return (order, *steps)
+
+
+def restart_advice(stale: StaleStandbys) -> str:
+    """All of the advice in one text of several lines, for a condition."""
+    return "\n".join((one_line(headline(stale)), *restart_steps(stale)))
 
 
 def _restart_of(node: Standby, stale: StaleStandbys) -> str:
     # A node that was away loads its old data first, and gets the snapshot afterwards.
     first = "" if node.available else "bring it back, let it catch up with the leader, then "
-    host = _host(node.raft_address or node.address)
-    pod = _POD.fullmatch(host)
-    # Pods may also be known by their IP addresses, with their names as node ids.
-    name = pod[1] if pod else node.name if stale.namespace and _POD_NAME.fullmatch(node.name) else ""
-    if name:
-        service = _SERVICE.search(f"{host} {node.address}")
-        namespace = service[1] if service else stale.namespace
-        kubectl = shlex.join(["kubectl", *(["-n", namespace] if namespace else [])])
-        restart, unseal = f"{kubectl} delete pod {name}", f"{kubectl} exec -ti {name} -- bao operator unseal"
-        wait = f"{kubectl} wait --for=condition=Ready --timeout=5m pod/{name}"
+    address, needs_keys = node.raft_address or node.address, bool(stale.unseal_with)
+    if pod := find_pod(address, node_id=node.name, namespace=stale.namespace):
+        pod = pod._replace(namespace=namespace_in(f"{address} {node.address}") or pod.namespace)
+        commands = restart_pod(pod, stale.product, needs_keys=needs_keys)
     else:
-        where = f" -address={shlex.quote(node.address)}" if node.address else ""
-        first += f"on {host} "
-        restart, unseal, wait = (
-            "systemctl restart openbao",
-            f"bao operator unseal{where}",
-            f"bao status{where}",
-        )
-    commands = (restart, unseal, wait) if stale.unseal_with else (restart, wait)
-    return f"{node.name}: {first}run " + ", then ".join(f"`{each}`" for each in commands)
+        first += f"on {host_of(address)} "
+        commands = restart_service(node.address, stale.product, needs_keys=needs_keys)
+    return with_commands(f"{node.name}: {first}run", commands)
 
 
 def find_standbys(
@@ -104,15 +132,15 @@ def find_standbys(
     spare = [node for node in nodes if node.state is not NodeState.ACTIVE]
     found = []
     for member in members:
-        if member.address == _authority(leader):
+        if member.address == authority_of(leader):
             continue
-        host, own = _host(member.address), advertised.get(member.address, "")
-        alone = sum(_host(other.address) == host for other in members) == 1
+        host, own = host_of(member.address), advertised.get(member.address, "")
+        alone = sum(host_of(other.address) == host for other in members) == 1
         same = [
             node
             for node in spare
-            if (own and _authority(node.address) == _authority(own))
-            or (alone and (host == node.ip or f"{_host(node.address)}.".startswith(f"{host}.")))
+            if (own and authority_of(node.address) == authority_of(own))
+            or (alone and (host == node.ip or f"{host_of(node.address)}.".startswith(f"{host}.")))
         ]
         spare = [node for node in spare if node not in same]
         heard = bool(own) or not advertised
@@ -127,6 +155,16 @@ def find_standbys(
             )
         )
     return tuple(found), tuple(spare)
+
+
+def leading_member(
+    members: Sequence[Server], leader: Leader, raft_address: str, advertised: Mapping[str, str]
+) -> Standby:
+    """The leader as a member. `raft_address` and `advertised` are as for `find_standbys`."""
+    raft_address = authority_of(raft_address)
+    address = advertised.get(raft_address, "") if leader.standby else leader.address
+    name = next((member.id for member in members if member.address == raft_address), "")
+    return Standby(name=name or address or "the leader", address=address, raft_address=raft_address)
 
 
 def standby_at(node: Node) -> Standby:
@@ -155,14 +193,3 @@ def needing_restart(
 def in_restart_order(standbys: Iterable[Standby]) -> tuple[Standby, ...]:
     """Absent nodes first, since the quorum needs them while another restarts. Then those without a vote."""
     return tuple(sorted(standbys, key=lambda each: (each.available, each.voter, each.name)))
-
-
-def _authority(address: str) -> str:
-    return address.rpartition("://")[2].partition("/")[0]
-
-
-def _host(address: str) -> str:
-    try:
-        return urlsplit(f"//{_authority(address)}").hostname or address
-    except ValueError:
-        return address

@@ -86,6 +86,10 @@ class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
     unseal_with: str = ""
     #: The Kubernetes namespace of the servers. Empty if they are not known to run there.
     namespace: str = ""
+    #: The leader, if it needs a restart after them, because the running nodes may keep a former Raft TLS key.
+    leader: Standby | None = None
+    #: "OpenBao" or "Vault". Empty if it is unknown.
+    product: str = ""
 
     @property
     def names(self) -> str:

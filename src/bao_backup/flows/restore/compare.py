@@ -100,6 +100,8 @@ class ServerKeys(NamedTuple):
     generation: str = ""
     #: The names of an automatic seal's keys.
     seal_keys: tuple[str, ...] = ()
+    #: The Raft addresses of its members, which the same bytes name.
+    members: tuple[str, ...] = ()
 
 
 def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> ServerKeys:
@@ -117,7 +119,9 @@ def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> Se
                 for start in range(0, min(len(chunk), KEYS_WITHIN - reader.size), INPUT_SIZE):
                     reader.feed(chunk[start : start + INPUT_SIZE])
                     if reader.key_generation:
-                        return ServerKeys(reader.key_generation, reader.seal_keys)
+                        servers = reader.meta.servers if reader.meta else ()
+                        members = tuple(server.address for server in servers)
+                        return ServerKeys(reader.key_generation, reader.seal_keys, members)
                 if reader.size >= KEYS_WITHIN:
                     break
     except (SnapshotDeniedError, ArchiveError):

@@ -5,8 +5,8 @@ Changes nothing but the login, which is obtained and revoked.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Callable, Sequence
+from functools import cache, partial
 
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.listing import catalogue
@@ -19,7 +19,12 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.restore.neighbours import describe_likeness
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standby_check import Freshness, NodeCheck, Undone
-from bao_backup.core.restore.standbys import in_restart_order, namespace_of_servers, standbys_serve_reads
+from bao_backup.core.restore.standbys import (
+    in_restart_order,
+    namespace_of_servers,
+    restart_steps,
+    standbys_serve_reads,
+)
 from bao_backup.core.server.nodes import Leader, StaleStandbys
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 from bao_backup.core.values import Value
@@ -29,7 +34,7 @@ from bao_backup.flows.restore.compare import StoredSnapshot, compare_stored, com
 from bao_backup.flows.restore.neighbours import Neighbours, Rival, time_of
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
-from bao_backup.flows.restore.standbys import check_nodes
+from bao_backup.flows.restore.standbys import check_nodes, find_behind, find_every_node, read_membership
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
 
@@ -47,7 +52,8 @@ class FindOutResult(Value, frozen=True, kw_only=True):
     location: str
     leader: Leader
     comparison: RecordComparison
-    #: Whether each node answers with that data. Empty for one node, and where standbys serve no reads.
+    #: Whether each node answers with that data. Empty for one node. Where standbys serve no reads, only
+    #: those that are behind the leader.
     nodes: tuple[NodeCheck, ...] = ()
     #: The nodes that are stale, with what their restart needs.
     stale_standbys: StaleStandbys | None = None
@@ -110,15 +116,18 @@ def find_out(
     def check() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
         leader = bao.find_leader()
         server.login.ensure(leader)
-        undone = partial(_find_undone, backup, before, source, stored.key, context)
-        nodes = check_nodes(bao, leader, undone, context.cancellation)
-        return nodes, _to_restart(bao, leader, nodes)
+        undone = cache(partial(_find_undone, backup, before, source, stored.key, context))
+        if standbys_serve_reads(leader):
+            nodes = check_nodes(bao, leader, undone, context.cancellation)
+        else:
+            nodes = find_behind(bao, leader, context.cancellation)
+        return nodes, _to_restart(bao, leader, nodes, undone, context)
 
     nodes: tuple[NodeCheck, ...] = ()
     stale, unchecked = None, ""
     try:
         leader, comparison, rival = server.retry(compare)
-        if standbys_serve_reads(leader) and comparison.origin is not DataOrigin.BEFORE:
+        if comparison.origin is not DataOrigin.BEFORE:
             try:
                 nodes, stale = server.retry(check)
             except (LeaderError, LeaderLostError, LoginError) as error:
@@ -128,6 +137,9 @@ def find_out(
     if rival is not None or comparison.origin is DataOrigin.UNKNOWN:  # no result will carry them
         for line in filter(None, (*(each.describe() for each in nodes), unchecked)):
             context.reporter.report(line)
+        if stale and any(check.behind for check in nodes):  # whichever data the cluster has
+            for line in "\n".join(restart_steps(stale)).splitlines():
+                context.reporter.report(line)
     _raise_unless_backup(f"compare {leader.address} with {location}", comparison, rival)
     unrevoked = why and f"the login token was not revoked: {why}"
     return FindOutResult(
@@ -157,14 +169,30 @@ def _find_undone(
         return None
 
 
-def _to_restart(bao: Bao, leader: Leader, nodes: Sequence[NodeCheck]) -> StaleStandbys | None:
-    stale = in_restart_order(each.node for each in nodes if each.state is Freshness.STALE)
+def _to_restart(
+    bao: Bao,
+    leader: Leader,
+    nodes: Sequence[NodeCheck],
+    undone: Callable[[], Undone | None],
+    context: RunContext,
+) -> StaleStandbys | None:
+    """The stale nodes. Every node if one is cut off, or if restarting only some could cut one off."""
+    stale = in_restart_order(check.node for check in nodes if check.state is Freshness.STALE)
     if not stale:
         return None
+    behind = {(check.node.address, check.node.ip) for check in nodes if check.behind}
+    last = None
+    if behind or (changes := undone()) is None or changes.identity:
+        known = read_membership(bao, leader, context.cancellation)
+        standbys, last = find_every_node(bao, leader, bao.nodes(), known)
+        # The quorum needs those that are behind while another node restarts.
+        stale = tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in behind))
     return StaleStandbys(
         nodes=stale,
         unseal_with="" if bao.seal(leader).automatic else "the unseal keys of the time of the backup",
-        namespace=namespace_of_servers([each.node.address for each in nodes], ""),
+        namespace=namespace_of_servers([check.node.address for check in nodes], ""),
+        leader=last,
+        product=leader.product,
     )
 
 

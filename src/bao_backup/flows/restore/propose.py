@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.errors.server import LeaderLostError, SnapshotError
 from bao_backup.core.restore.compatibility import (
     compare_clusters,
     compare_keys,
     compare_members,
     compare_seals,
     compare_versions,
+    is_foreign,
+    may_be_of_other_nodes,
     product_of_backup,
     snapshot_version,
 )
@@ -25,11 +27,13 @@ from bao_backup.core.restore.preconditions import (
 )
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.compare import ServerKeys, read_server_keys
 from bao_backup.flows.restore.receiver import find_receiver
 from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.restore.source import ProvenBackup
+from bao_backup.ports import Bao
 
 
 def propose(
@@ -56,9 +60,11 @@ def propose(
     seal = bao.seal(leader)
     version = snapshot_version(backup.contents, backup.receipt)
     products = (product_of_backup(backup.contents.inventory, version), leader.product)
+    inventory = backup.contents.inventory
+    automatic = inventory.seal is not None and inventory.seal.automatic
     warnings = [
         *backup.warnings,
-        *compare_clusters(backup.receipt, leader, own=backup.own, force=force),
+        *compare_clusters(backup.receipt, leader, own=backup.own, force=force, automatic=automatic),
         *compare_versions(backup.location, version, leader.version, force=force, products=products),
     ]
     server.login.ensure(leader)
@@ -73,18 +79,24 @@ def propose(
     decision = decide_safety(capabilities, nodes, leader, wanted=bool(safety_place))
     warnings += decision.warnings
     may_read = may(capabilities, SNAPSHOT_PATH, "read")
-    known = force and may_read is not False
-    keys = read_server_keys(bao, leader, cancellation) if known else ServerKeys()
+    keys = ServerKeys() if may_read is False else _read_keys(bao, leader, cancellation, force=force)
     accepted = settings.accept_other_keys
-    warnings += compare_seals(
-        backup.contents.inventory, seal, keys.seal_keys, leader, force=force, accepted=accepted
-    )
+    # Without force the server decides, and its seal may still hold a former key that its data does not name.
+    seal_keys = keys.seal_keys if force else ()
+    warnings += compare_seals(inventory, seal, seal_keys, leader, force=force, accepted=accepted)
     if force:
         warnings += compare_keys(
             backup.contents, keys.generation, backup.receipt, leader, seal=seal, accepted=accepted
         )
     warnings += foreseen_doubts(may_read=may_read, may_mark=may(capabilities, MARKER_PATH, "update"))
-    warnings += compare_members(backup.contents, backup.receipt, leader, nodes, force=force)
+    members = bao.members(leader) or keys.members or None
+    # Without force, other nodes' data gets in only by a shared automatic seal, or into a restored copy.
+    may_accept = force or automatic or (backup.receipt is not None and not is_foreign(backup.receipt, leader))
+    of_other_nodes = may_accept and may_be_of_other_nodes(
+        backup.contents, backup.receipt, leader, members, keys.generation
+    )
+    if of_other_nodes:
+        warnings += compare_members(backup.contents, members)
     warnings += absent_nodes(nodes)
     return Proposal(
         namespace=settings.namespace,
@@ -98,8 +110,20 @@ def propose(
         receipt=backup.receipt,
         encrypted=backup.encrypted,
         force=force,
-        members=bao.members(leader),
+        members=members,
+        of_other_nodes=of_other_nodes,
         server_keys=keys.generation,
         safety=safety_place if decision.safety is Safety.TAKE else "",
         warnings=tuple(warnings),
     )
+
+
+def _read_keys(bao: Bao, leader: Leader, cancellation: Cancellation, *, force: bool) -> ServerKeys:
+    """The server's keys. Without force it checks them itself, so a failed read only leaves them unknown."""
+    try:
+        return read_server_keys(bao, leader, cancellation)
+    except SnapshotError:
+        cancellation.raise_if_cancelled()
+        if force:
+            raise
+        return ServerKeys()

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.restore import RestoreSealedError
+from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.restore.compatibility import slow_source
-from bao_backup.core.restore.outcome import doubts, next_steps
+from bao_backup.core.restore.outcome import doubts, explain_refusal, next_steps
 from bao_backup.core.restore.preconditions import absent_nodes
 from bao_backup.core.restore.proposal import (
     CompletedRestore,
@@ -29,7 +29,13 @@ from bao_backup.core.restore.proposal import (
     unseal_with,
 )
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.core.restore.standbys import IF_ANY, forecast, namespace_of_servers, standbys_serve_reads
+from bao_backup.core.restore.standbys import (
+    IF_ANY,
+    IF_SEVERAL,
+    forecast,
+    namespace_of_servers,
+    standbys_serve_reads,
+)
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.blocks import BLOCK
 from bao_backup.flows.catalog.advice import Advice
@@ -42,7 +48,7 @@ from bao_backup.flows.restore.propose import propose
 from bao_backup.flows.restore.safety_backup import SafetyBackup
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
-from bao_backup.flows.restore.standbys import Membership, find_stale, read_membership
+from bao_backup.flows.restore.standbys import Membership, find_every_node, find_stale, read_membership
 from bao_backup.flows.restore.submit import Submission
 from bao_backup.flows.restore.watch import RestoreFinding, watch_until_known
 from bao_backup.flows.run_context import RunContext
@@ -105,7 +111,7 @@ class RestoreFlow:
         self._doing = f"restore {settings.namespace}/{settings.name}"
         self._started = context.clock.now()
         self._warnings: tuple[str, ...] = ()
-        #: Of a cluster whose standbys may serve reads. Read first: the restore may end the login.
+        #: Of a cluster whose nodes may need a restart. Read first: the restore may end the login.
         self._membership: Membership | None = None
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
@@ -159,7 +165,8 @@ class RestoreFlow:
 
         def check_server() -> Proposal:
             proposal = propose(self._settings, backup, self._server, place, cancellation)
-            if standbys_serve_reads(proposal.leader) and len(proposal.members or ()) != 1:
+            restarts = standbys_serve_reads(proposal.leader) or proposal.of_other_nodes
+            if restarts and len(proposal.members or ()) != 1:
                 self._membership = read_membership(self._server.bao, proposal.leader, cancellation)
             return proposal
 
@@ -175,13 +182,16 @@ class RestoreFlow:
     def _find_stale(
         self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...]
     ) -> StaleStandbys | None:
-        """The standbys that need a restart. Warns instead if it is unknown whether there are any."""
-        known, settings = self._membership, self._settings
+        """The nodes that need a restart. Warns instead if it is unknown whether there are any."""
+        known, settings, bao = self._membership, self._settings, self._server.bao
         if known is None:
             return None
-        found = find_stale(self._server.bao, leader, nodes, known)
+        if proposal.of_other_nodes:
+            (found, last), unknown = find_every_node(bao, leader, nodes, known), IF_SEVERAL
+        else:
+            found, last, unknown = find_stale(bao, leader, nodes, known), None, IF_ANY
         if not found:
-            self._warn(() if known.members else (IF_ANY,))
+            self._warn(() if known.members else (unknown,))
             return None
         of_job = settings.namespace if settings.restore else ""
         return StaleStandbys(
@@ -189,6 +199,8 @@ class RestoreFlow:
             more=0 if known.members else None,
             unseal_with=unseal_with(proposal),
             namespace=namespace_of_servers([node.address for node in nodes], of_job),
+            leader=last,
+            product=proposal.leader.product,
         )
 
     # --- the second step ----------------------------------------------------------------------
@@ -215,6 +227,8 @@ class RestoreFlow:
             submitted = self._submission.submit(proposal, watch_seconds=longest)
         except StoredDiffersError as error:
             raise self._source.explain(error) from error
+        except RestoreRefusedError as error:
+            raise explain_refusal(error, proposal.contents.inventory) from error.__cause__
         backup = StoredSnapshot(self._source.store, proposal.stored, self._context.identities)
         try:
             found = watch_until_known(
@@ -264,6 +278,7 @@ class RestoreFlow:
                 automatic=seal.automatic,
                 other_seal=seal.type != proposal.seal.type,
                 stale=stale,
+                old_tls_key=proposal.of_other_nodes and seal.automatic,
             ),
             stale_standbys=stale,
             warnings=self.warnings,

@@ -15,7 +15,13 @@ from bao_backup.core.restore.standby_check import (
     paths_to_compare,
     same_answer,
 )
-from bao_backup.core.restore.standbys import find_standbys, needing_restart, standby_at
+from bao_backup.core.restore.standbys import (
+    find_standbys,
+    in_restart_order,
+    leading_member,
+    needing_restart,
+    standby_at,
+)
 from bao_backup.core.server.nodes import Leader, Node, NodeState, Standby
 from bao_backup.core.server.routes import Balancing
 from bao_backup.core.snapshot.contents import Server
@@ -77,6 +83,15 @@ def find_stale(bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Members
     return needing_restart(standbys, spare, forwarding)
 
 
+def find_every_node(
+    bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership
+) -> tuple[tuple[Standby, ...], Standby]:
+    """All standbys in the order of their restart, and the leader. Sends no token, and never fails."""
+    standbys, _ = _match(bao, leader, nodes, known)
+    last = leading_member(known.members, leader, _raft_address(bao, leader), known.advertised)
+    return in_restart_order(standbys), last
+
+
 def _match(
     bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership
 ) -> tuple[tuple[Standby, ...], tuple[Node, ...]]:
@@ -84,10 +99,14 @@ def _match(
         return tuple(standby_at(node) for node in nodes if node.state is not NodeState.ACTIVE), ()
     if len(known.members) == 1:
         return (), ()
-    leads = ""
-    with suppress(*_UNANSWERED):  # then the leader is listed, too
-        leads = str(bao.read_own(leader, "sys/leader", login=False).data.get("leader_cluster_address", ""))
-    return find_standbys(known.members, nodes, leads, known.advertised)
+    return find_standbys(known.members, nodes, _raft_address(bao, leader), known.advertised)
+
+
+def _raft_address(bao: Bao, leader: Leader) -> str:
+    """Empty if the leader does not answer. Then it is listed among the standbys, too."""
+    with suppress(*_UNANSWERED):
+        return str(bao.read_own(leader, "sys/leader", login=False).data.get("leader_cluster_address", ""))
+    return ""
 
 
 def _forwards(bao: Bao, node: Standby) -> bool:
@@ -95,6 +114,40 @@ def _forwards(bao: Bao, node: Standby) -> bool:
     with suppress(*_UNANSWERED):
         return node.available and bao.read_own(_at(node), _ANY_READ, login=False).status == _REDIRECT
     return False
+
+
+def find_behind(bao: Bao, leader: Leader, cancellation: Cancellation) -> tuple[NodeCheck, ...]:
+    """The standbys at the given addresses that do not receive the leader's writes. Sends no token.
+
+    This is all that can be wrong with a standby that serves no reads.
+    """
+    standbys = [standby_at(node) for node in bao.nodes() if node.state is NodeState.STANDBY]
+    checks = (_check_replication(bao, leader, standby, cancellation) for standby in standbys)
+    return tuple(check for check in checks if check is not None and check.behind)
+
+
+def _check_replication(
+    bao: Bao, leader: Leader, node: Standby, cancellation: Cancellation
+) -> NodeCheck | None:
+    """The verdict on a node that is behind the leader, or may be. None if it keeps up."""
+
+    def applied_index(at: Leader) -> int:
+        index = bao.read_own(at, "sys/leader", login=False).data.get("raft_applied_index")
+        return index if isinstance(index, int) else 0
+
+    wanted, own = applied_index(leader), applied_index(_at(node))
+    if not wanted or not own:
+        return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why="its Raft index cannot be compared")
+    if own >= wanted:
+        return None
+    cancellation.wait(_REPLICATION)
+    later = applied_index(_at(node))
+    if later >= wanted:
+        return None
+    why = f"it is behind the leader, at Raft index {later} of {wanted}"
+    if later != own:
+        return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=f"{why}, and is catching up")
+    return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and does not catch up", behind=True)
 
 
 def check_nodes(
@@ -139,17 +192,24 @@ class _Comparison:
 
     def check(self, node: Standby) -> NodeCheck:
         try:
+            if found := self._check_connection(node):
+                return found
             state, why = self._judge(node)
         except _UNANSWERED as error:
             state, why = Freshness.NOT_CHECKED, f"{error.doing}: {error.why}"
         return NodeCheck(node=node, state=state, why=why)
 
-    def _judge(self, node: Standby) -> tuple[Freshness, str]:
+    def _check_connection(self, node: Standby) -> NodeCheck | None:
+        """The verdict on a node that cannot be asked alone, or that does not follow the leader."""
         if not node.available:
-            return Freshness.NOT_CHECKED, "it is sealed, or does not answer as a standby"
+            why = "it is sealed, or does not answer as a standby"
+            return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=why)
         for _ in range(_SAMPLES):
             if self._bao.read_own(_at(node), "sys/leader", login=False).data.get("is_self"):
-                return Freshness.NOT_CHECKED, _BALANCER
+                return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=_BALANCER)
+        return _check_replication(self._bao, self._leader, node, self._cancellation)
+
+    def _judge(self, node: Standby) -> tuple[Freshness, str]:
         if _forwards(self._bao, node):
             return Freshness.FRESH, "it forwards every request to the leader"
         gaps: list[str] = []

@@ -77,11 +77,18 @@ def find_out(
     held = found.comparison.describe()
     lines = [f"{found.leader.address} holds the data of {found.location}: {held}"]
     lines += (each.describe() for each in found.nodes)
-    if stale := found.stale_standbys:
-        lines += (f"next: {step}" for step in (headline(stale), *restart_steps(stale)))
-    if any(each.state is Freshness.NOT_CHECKED for each in found.nodes):
-        lines.append("next: restart each standby that is not checked, unless you did so after the restore")
-    write_out("\n".join(map(one_line, lines)))
+    lines = list(map(one_line, lines))
+    stale = found.stale_standbys
+    if stale:
+        lines += (f"next: {step}" for step in (one_line(headline(stale)), *restart_steps(stale)))
+    if stale and stale.leader:
+        lines.append("next: you may skip a fresh node that you restarted after the restore")
+    elif any(each.state is Freshness.NOT_CHECKED for each in found.nodes):
+        lines.append(
+            "next: restart each standby that is not checked, unless you did so after the restore; after"
+            " another cluster's backup, restart every node, the leader last"
+        )
+    write_out("\n".join(lines))
 
 
 def _check(manager: ManagerSelection | None, given: Mapping[str, Any]) -> None:

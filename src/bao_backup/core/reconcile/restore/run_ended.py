@@ -14,7 +14,7 @@ from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition
 from bao_backup.core.reconcile.restore.way_back import describe_search, describe_way_back, safety_target_name
-from bao_backup.core.restore.standbys import headline, restart_steps
+from bao_backup.core.restore.standbys import restart_advice
 from bao_backup.core.restore.terms import as_fields
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import size_in_words
@@ -67,7 +67,7 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
             type=RESTART_REQUIRED,
             status="True",
             reason=STALE_STANDBYS,
-            message="; ".join((headline(stale), *restart_steps(stale))),
+            message=restart_advice(stale),
             last_transition_time=result.finished,
             observed_generation=observed.generation,
         )
@@ -85,11 +85,9 @@ def restart_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
 
 
 def in_brief(restart: Condition) -> str:
-    """The message of that condition, short enough for an event. No command is cut in two."""
-    if len(restart.message) <= _LONGEST_EVENT:
-        return restart.message
+    """The first line of that condition, for an event. The commands need their own lines."""
     rest = f"; the condition {RESTART_REQUIRED} of the OpenBaoRestore has the commands"
-    return restart.message.partition("; ")[0][: _LONGEST_EVENT - len(rest)] + rest
+    return restart.message.partition("\n")[0][: _LONGEST_EVENT - len(rest)] + rest
 
 
 def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:

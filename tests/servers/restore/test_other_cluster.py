@@ -1,0 +1,131 @@
+"""Another cluster's backup goes into three real nodes of each product, and the printed advice heals them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.seals import transit_seal
+from tests.harness.openbao.server_program import OPENBAO, VAULT, ServerProgram, program
+from tests.harness.process import wait_until
+from tests.servers.restore.services import Console
+
+pytestmark = pytest.mark.servers
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def server(request: pytest.FixtureRequest) -> ServerProgram:
+    """The program of each product."""
+    return program(request.param)
+
+
+@contextmanager
+def console_of(cluster: RaftCluster) -> Iterator[Console]:
+    """A shell at the leader."""
+    console = Console(cluster.folder / "console", cluster)
+    try:
+        console.go_to(cluster.leader())
+        yield console
+    finally:
+        console.stop()
+
+
+def lost_cluster(folder: Path, server: ServerProgram, seal: str) -> tuple[RaftCluster, str]:
+    """A cluster that was backed up and stopped, and the option that names its backups."""
+    target = f"--target file://{folder}/backups"
+    with RaftCluster(folder / "lost", server, seal=seal) as lost, console_of(lost) as console:
+        lost.write_secret("app", {"value": "old"})
+        done = console.terminal.paste(f"mkdir {folder}/backups && bao-backup backup {target}")
+        assert done.failed == "", done.printed
+    return lost, target
+
+
+def take_over(cluster: RaftCluster, console: Console, lost: RaftCluster) -> None:
+    """From now on, the keys and the token are those of the backup."""
+    cluster.root_token, cluster.unseal_key = lost.root_token, lost.unseal_key
+    console.terminal.paste(f"export BAO_TOKEN={lost.root_token} VAULT_TOKEN={lost.root_token}")
+
+
+def assert_healed(cluster: RaftCluster) -> None:
+    """A write reaches every node. Vault's standbys forward reads, so their Raft index must show it, too."""
+    cluster.settle()
+    assert cluster.read_secret("app") == {"value": "old"}
+    cluster.write_secret("app", {"value": "new"})
+    for node in cluster.nodes:
+
+        def reads_it(node=node) -> bool:
+            response = node.request("GET", "secret/app", token=cluster.root_token)
+            return response.status == 200 and response.json()["data"] == {"value": "new"}
+
+        wait_until(f"{node.name} to have the write", reads_it, seconds=20, log=node.process.log)
+
+
+def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: ServerProgram) -> None:
+    """The leader last. Before that, `--find-out` sees the node that a single restart has cut off."""
+    with ExitStack() as stack:
+        seal = transit_seal(stack.enter_context(RaftCluster(tmp_path / "keeper", server)))
+        lost, target = lost_cluster(tmp_path, server, seal)
+        cluster = stack.enter_context(
+            RaftCluster(tmp_path / "new", server, count=3, seal=seal, raft_multiplier=4)
+        )
+        console = stack.enter_context(console_of(cluster))
+        leader, (first, _) = cluster.leader(), cluster.standbys()
+
+        done = console.terminal.paste(f"bao-backup restore {target} --latest --yes", seconds=240)
+        assert done.failed == "", done.printed
+        asked = done.printed.partition("First the old data")[0]
+        assert "must be gone, or out of reach" in asked
+        assert "afterwards restart every node" in asked
+        assert "--force" not in asked
+        take_over(cluster, console, lost)
+
+        cluster.kill(first)
+        cluster.revive(first)
+        cluster.write_secret("since", {"written": "after the restart"})
+        everywhere = " ".join(f"--to {address}" for address in cluster.addresses)
+        find_out = re.search(r"^find out: (.*)$", done.printed, re.MULTILINE)[1]
+        found = console.terminal.paste(f"{find_out} {everywhere}").printed
+        assert re.search(rf"{first.url}\)?: stale: it is behind the leader", found), found
+        assert re.findall(r"^next: (node\d):", found, re.MULTILINE)[::2] == [first.name, leader.name], found
+
+        assert console.follow(done.printed)[2:] == [leader.name]
+        assert_healed(cluster)
+        assert cluster.read_secret("since") == {"written": "after the restart"}
+        console.go_to(cluster.leader())
+        checked = console.terminal.paste(f"bao-backup check {target}")
+        assert checked.failed == "", checked.printed
+        assert "another cluster" not in checked.printed
+
+
+def test_with_unseal_keys_every_node_restarts(tmp_path: Path, server: ServerProgram) -> None:
+    """The restore ends sealed. One address is given, and the warning about the source comes all the same."""
+    lost, target = lost_cluster(tmp_path, server, "")
+    three = RaftCluster(tmp_path / "new", server, count=3, raft_multiplier=4)
+    with three as cluster, console_of(cluster) as console:
+        done = console.terminal.paste(f"bao-backup restore {target} --latest --yes --force", seconds=240)
+        assert "must be gone, or out of reach" in done.printed.partition("First the old data")[0]
+        assert "next: restart every server, and unseal it with the unseal keys of the time" in done.printed
+        take_over(cluster, console, lost)
+        for node in cluster.nodes:
+            cluster.kill(node)
+            cluster.revive(node)
+        assert_healed(cluster)
+
+
+def test_a_wrong_transit_key_is_no_case_for_force(tmp_path: Path, server: ServerProgram) -> None:
+    """By force the server would take the backup, and stay sealed."""
+    with RaftCluster(tmp_path / "keeper", server) as keeper:
+        seal = transit_seal(keeper)
+        _, target = lost_cluster(tmp_path, server, seal)
+        keeper.ask("PUT", "transit/keys/wrong")
+        wrong = RaftCluster(tmp_path / "new", server, seal=seal.replace('"unseal"', '"wrong"'))
+        with wrong as cluster, console_of(cluster) as console:
+            done = console.terminal.paste(f"bao-backup restore {target} --latest --yes")
+    assert done.failed == "4:bao-backup", done.printed
+    assert "RestoreRefused" in done.printed
+    assert "do not force the restore" in done.printed
+    assert "--force" not in done.printed
