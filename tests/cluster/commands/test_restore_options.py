@@ -65,6 +65,8 @@ def test_options_with_a_field_reach_it(site, choice):
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add_with_secondary(site)
     given = [name for name in OPTIONS if name in FIELDS and (name == choice or name not in CHOICES)]
+    # --init excludes some others. test_initialize.py of the restores gives it.
+    given.remove("--init")
     words = [word for name in given for word in (name, *VALUES.get(name, ())[:1])]
     with site.managed():
         _, document = created_by(site, lambda: restore(site, *words, "--yes"))

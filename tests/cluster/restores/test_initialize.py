@@ -1,13 +1,14 @@
-"""`spec.initialize` on a real API server: where its CRD lacks the field, no ordinary restore begins."""
+"""`spec.initialize` and `restore --kubernetes --init` on a real API server, also with an older CRD."""
 
 import json
 from copy import deepcopy
 
 import pytest
-from tests.cluster.commands.test_restore import add
+from tests.cluster.commands.test_restore import add, documents, restore
 from tests.cluster.crds.server import CRDS, DEFINITIONS
 from tests.cluster.operator.site import RESTORES
 from tests.cluster.restores.site import restore_document, restore_jobs, until_phase
+from tests.harness.kubernetes import pod_fates
 
 pytestmark = pytest.mark.servers
 
@@ -34,11 +35,29 @@ def install_crd_without_the_field(site):
     )
 
 
+def test_the_option_needs_no_login(site):
+    """The cluster has no role for restores. The question promises neither a safety backup nor a restart."""
+    site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
+    site.add()
+    with site.managed():
+        answer = restore(site, "--latest", "--init", "--yes")
+    assert answer.code == 0, answer.err
+    assert "initialises an empty server" in answer.err
+    assert "backed up first" not in answer.err
+    assert "standbys" not in answer.err
+    (document,) = documents(site)
+    assert (document["spec"]["initialize"], document["status"]["phase"]) == (True, "Completed")
+
+
 def test_a_crd_that_lacks_the_field(site):
     """The cluster has a role for restores, with which the pruned document could overwrite it."""
     add(site)
     install_crd_without_the_field(site)
     with site.managed():
+        refused = restore(site, "--latest", "--init", "--yes")
+        assert (refused.code, documents(site)) == (1, [])
+        assert "spec.initialize" in refused.complaint
+        assert "leave out" not in refused.complaint
         site.plane.kubectl(
             "apply", "--validate=false", "-f", "-", stdin=json.dumps(initializing(site, "lost"))
         )

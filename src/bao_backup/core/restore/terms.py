@@ -22,6 +22,7 @@ _VALUES = {
 #: Its flags, and what they set.
 _FLAGS = {
     "--latest": "spec.source.latest: true",
+    "--init": "spec.initialize: true",
     "--force": "spec.force: true",
     "--accept-other-keys": "spec.acceptOtherKeys: true",
     "--no-safety-backup": "spec.safetyBackup: false",

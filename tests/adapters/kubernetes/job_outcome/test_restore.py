@@ -157,13 +157,24 @@ def test_the_way_back_that_one_pod_told_is_kept() -> None:
     assert result_of(failed_job(), KILLED, there).safety_key == "a/pre-restore.snap"
 
 
-@pytest.mark.parametrize(("reason", "exit_code"), [("RestoreUnknown", 9), ("RestoreSealed", 4)])
+@pytest.mark.parametrize(
+    ("reason", "exit_code"),
+    [("RestoreUnknown", 9), ("RestoreSealed", 4), ("InitIncomplete", 4), ("NodesNotJoined", 4)],
+)
 def test_a_later_failure_does_not_hide_what_an_earlier_start_knew(reason: str, exit_code: int) -> None:
     """If one pod knows that the server may have the data, later failures do not hide that."""
     known = clean(reason, exit_code, finished=100)
     for others in ([clean()], [KILLED], [clean(), KILLED]):
         told = result_of(failed_job(), known, *others)
         assert (told.reason, told.exit_code) == (reason, exit_code)
+
+
+def test_a_second_start_that_finds_the_server_initialized() -> None:
+    """Its "nothing was changed" does not hide that the first start may have initialised the server."""
+    second = clean("AlreadyInitialized", 4)
+    assert result_of(failed_job(), clean("Interrupted", 7, finished=100), second).reason == "Interrupted"
+    assert result_of(failed_job(), KILLED, second).exit_code == 9
+    assert result_of(failed_job(), second).reason == "AlreadyInitialized"
 
 
 @pytest.mark.parametrize("reason", REASONS)

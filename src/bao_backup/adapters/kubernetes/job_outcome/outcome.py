@@ -30,7 +30,14 @@ from bao_backup.adapters.kubernetes.job_outcome.without_result import (
 )
 from bao_backup.adapters.kubernetes.manifests.work import BACKUP_TYPES
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import (
+    AlreadyInitializedError,
+    InitIncompleteError,
+    NodesNotJoinedError,
+    RestoreNotAppliedError,
+    RestoreSealedError,
+    RestoreUnknownError,
+)
 from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.outcome import Outcome, Result
@@ -188,16 +195,24 @@ def _reported_result(job: Job, pods: Sequence[Pod]) -> Result | None:
             result = decode_result(end.message.encode(errors="replace"))
             if result is not None and _is_about(job, result):
                 results.append(result)
-    # Kubernetes may start a run twice. The second start may find the backup of the first, or be interrupted.
-    # If one start of a restore does not know the outcome, the other one cannot know it either.
-    return max(results, key=lambda each: (each.succeeded, _is_final(each), each.finished), default=None)
+    return max(results, key=_precedence, default=None)
+
+
+def _precedence(result: Result) -> tuple[bool, bool, bool, datetime]:
+    """Kubernetes may start a run twice. The result with the highest precedence counts.
+
+    The second start may find the backup of the first, or the server that it initialised, or be interrupted.
+    If one start of a restore does not know the outcome, the other one cannot know it either.
+    """
+    found_initialized = result.reason == AlreadyInitializedError.reason
+    return result.succeeded, _is_final(result), not found_initialized, result.finished
 
 
 def _is_final(result: Result) -> bool:
-    """Whether the result is final, whatever other Pods of the restore did: this one sent the snapshot."""
+    """Whether the result is final, whatever other Pods of the restore did: this one changed the server."""
     unknown = result.exit_code == RestoreUnknownError.exit_code
-    sent = {RestoreSealedError.reason, RestoreNotAppliedError.reason}
-    return result.succeeded or unknown or result.reason in sent
+    changed = (RestoreSealedError, RestoreNotAppliedError, InitIncompleteError, NodesNotJoinedError)
+    return result.succeeded or unknown or result.reason in {error.reason for error in changed}
 
 
 def _silent(job: Job, pods: Sequence[Pod]) -> tuple[Pod, ...]:

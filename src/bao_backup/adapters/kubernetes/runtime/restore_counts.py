@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
+from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, UNSEAL
 
 
 @dataclass(slots=True)
@@ -19,6 +20,7 @@ class RestoreCounts:
     #: All failures, with those whose outcome is unknown and those that left the server sealed.
     failed: int = 0
     unknown: int = 0
+    #: Those failures, and the restores that initialised a server which waits for its unseal keys.
     sealed: int = 0
 
     def see(self, before: RestorePhase, status: RestoreStatus) -> None:
@@ -29,7 +31,9 @@ class RestoreCounts:
         self.succeeded += status.phase is RestorePhase.COMPLETED
         self.failed += status.phase is RestorePhase.FAILED
         self.unknown += condition is not None and condition.reason == RestoreUnknownError.reason
+        action = status.condition(ACTION_REQUIRED)
         self.sealed += condition is not None and condition.reason == RestoreSealedError.reason
+        self.sealed += action is not None and action.reason == UNSEAL
 
 
 def last_durations(restores: Iterable[CachedRestore]) -> dict[Place, timedelta]:

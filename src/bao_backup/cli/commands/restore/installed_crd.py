@@ -31,7 +31,12 @@ async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json)
             raise
         why = f"the installed CRD of OpenBaoRestore is another operator's, or older: {unknown}{fields}"
         hint = "leave out the options for these fields"
-        if "key" not in source:
+        if spec.get("initialize"):  # without the field, it would be a restore into a running cluster
+            hint = (
+                "install this release's CRDs (bao-backup crds), or run restore --init without --kubernetes,"
+                " with --target and --to"
+            )
+        elif "key" not in source:
             good = cluster.read_status().last_successful_backup
             hint += ", and name the backup with --key" + (f"; the last one is {good.key}" if good else "")
         raise ConfigurationError(f"restore {cluster.namespace}/{cluster.name}", why, hint=hint) from error

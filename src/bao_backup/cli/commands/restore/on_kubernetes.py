@@ -30,6 +30,7 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.health.manager import ROLE_REMEDY
+from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, NEXT
 from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.resolve.restore_job import restore_problems
@@ -131,7 +132,8 @@ def document_of(
             **({"identitySecretRef": {"name": choice.identity_secret}} if choice.identity_secret else {}),
             **({"force": True} if choice.force else {}),
             **({"acceptOtherKeys": True} if choice.accept_other_keys else {}),
-            **({} if choice.safety else {"safetyBackup": False}),
+            **({"initialize": True} if choice.initialize else {}),
+            **({} if choice.safety or choice.initialize else {"safetyBackup": False}),
             **({"activeDeadlineSeconds": deadline} if choice.deadline else {}),
         },
     }
@@ -161,13 +163,18 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -> Jso
 
 def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterator[str]:
     spec = document["spec"]
-    yield f"This restore overwrites everything in the cluster {found.named}"
+    does = "initialises an empty server of" if spec.get("initialize") else "overwrites everything in"
+    yield f"This restore {does} the cluster {found.named}"
     yield f"with the backup {_backup_in_words(found, spec['source'], now)}"
     if target := spec["source"].get("targetName"):
         yield f"from the target {target}"
     for name, value in spec["source"].items():
         if name.startswith("expected"):
             yield f"which must have {name} {value}"
+    if spec.get("initialize"):
+        yield "Its Job verifies the backup first, and changes nothing if any server is initialised."
+        yield "Afterwards the servers need the unseal keys, or the seal, from the time of the backup."
+        return
     if spec.get("force"):
         yield "by force: also a backup with other keys, which may seal the server, or of a newer version"
     if spec.get("acceptOtherKeys"):
@@ -245,7 +252,9 @@ def _report_end(
     if not well:
         print_message(f"bao-backup: {reason}: {for_command(status.message, source)}")
     elif output != "json":
-        write_out(for_command(status.message, source))
+        write_out(for_command(status.message.partition(NEXT)[0], source))
+        if action := status.condition(ACTION_REQUIRED):
+            write_out(f"next: {action.message}")
         restart = status.condition(RESTART_REQUIRED)
         if restart and restart.message.rpartition("; ")[2] not in status.message:  # a Job's result is short
             write_out(restart.message)

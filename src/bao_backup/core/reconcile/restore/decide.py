@@ -20,6 +20,7 @@ from bao_backup.core.reconcile.backup.observed import Blocked, DeleteRun, Record
 from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_run_unfinished
 from bao_backup.core.reconcile.backup.pending_pods import cannot_start_event
 from bao_backup.core.reconcile.backup.preflight import describe_problems
+from bao_backup.core.reconcile.restore.next_steps import action_events
 from bao_backup.core.reconcile.restore.observed import (
     DiscardRun,
     ObservedRestore,
@@ -263,7 +264,7 @@ def _end(
     observed: ObservedRestore, status: RestoreStatus, event: RecordEvent, *actions: RestoreAction
 ) -> RestoreDecision:
     """End the restore. Its status is written before the lock is released."""
-    events = (event, *warning_events(status), *restart_events(status))
+    events = (event, *warning_events(status), *restart_events(status), *action_events(status))
     return RestoreDecision(status=status, events=events, lock=_released_lock(observed), actions=actions)
 
 

@@ -11,6 +11,14 @@ from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, conditions_with
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
+from bao_backup.core.reconcile.restore.next_steps import (
+    INITIALIZE_UNKNOWN,
+    NEXT,
+    action_condition,
+    advice_after_failure,
+    initializes,
+    summarize_action,
+)
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition
 from bao_backup.core.reconcile.restore.way_back import describe_search, describe_way_back, safety_target_name
@@ -33,11 +41,13 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
     """The status and the event after the run ended. See also `restart_events`."""
     result = run.result
     if result is None:
-        words = f"the run {run.name} ended without a result; {_NOT_KNOWN}"
+        words = f"the run {run.name} ended without a result; {_not_known(observed)}"
         return fail(observed, NO_RESULT, _with_way_back(words, observed), now)
     message = as_fields(result.message)  # the Job's image may be older
     if _is_unknown(result.reason, result) and result.reason != RestoreUnknownError.reason:
-        message = f"{message}; {_NOT_KNOWN}"
+        message = f"{message}; {_not_known(observed)}"
+    if advice := advice_after_failure(observed, result):
+        message = f"{message}; {advice}"
     status = replace(
         observed.status,
         start_time=observed.status.start_time or result.started,
@@ -49,6 +59,9 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
     if warned := warning_condition(observed, result):
         status = replace(status, conditions=conditions_with(status.conditions, warned))
         message += SEE_WARNINGS
+    if action := action_condition(observed, result):
+        status = replace(status, conditions=conditions_with(status.conditions, action))
+        message += NEXT + summarize_action(action)
     observed = replace(observed, status=status)
     if result.safety_key or _is_unknown(result.reason, result):
         message = _with_way_back(message, observed)
@@ -92,8 +105,14 @@ def in_brief(restart: Condition) -> str:
 
 def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
     """The status and the event after the run disappeared. The restore is never started again."""
-    words = f"the run {restore_run_name(observed.name)} is gone before its end was seen; {_NOT_KNOWN}"
+    words = (
+        f"the run {restore_run_name(observed.name)} is gone before its end was seen; {_not_known(observed)}"
+    )
     return fail(observed, RestoreUnknownError.reason, _with_way_back(words, observed), now)
+
+
+def _not_known(observed: ObservedRestore) -> str:
+    return INITIALIZE_UNKNOWN if initializes(observed) else _NOT_KNOWN
 
 
 def _with_way_back(message: str, observed: ObservedRestore) -> str:
@@ -101,7 +120,7 @@ def _with_way_back(message: str, observed: ObservedRestore) -> str:
     if observed.status.safety_backup_key:
         return f"{message}; {describe_way_back(observed)}"
     document = observed.document
-    wanted = document is None or document.spec.safety_backup
+    wanted = document is None or document.spec.takes_safety_backup
     return f"{message}; {describe_search(observed)}" if wanted else message
 
 
