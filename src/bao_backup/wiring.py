@@ -46,6 +46,11 @@ def store_of_location(location: BackupLocation, environment: Mapping[str, str] |
     return _open(location.target, location.credentials, environment)
 
 
+def credentials_for_commands(files: CredentialFiles) -> str:
+    """The value of --credentials in printed commands. Empty in a pod, whose mounts nobody else can read."""
+    return "" if "KUBERNETES_SERVICE_HOST" in os.environ else files.folder
+
+
 def login_of_location(location: BackupLocation, environment: Mapping[str, str] | None = None) -> str:
     """The identity that opens the store of this location, for people. Raises ConfigurationError."""
     folder = location.credentials.folder

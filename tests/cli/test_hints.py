@@ -50,8 +50,17 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
         (
             "secrets get latest kv/a -c a.yaml --unseal-keys - --field f",
             "bao-backup secrets list or bao-backup list",
-            "bao-backup secrets list -c a.yaml --unseal-keys - or bao-backup list -c a.yaml",
+            "bao-backup secrets list latest -c a.yaml --unseal-keys - or bao-backup list -c a.yaml",
         ),
+        # A required argument is the one that was typed, or a placeholder.
+        (
+            "secrets get 5c7ad90e kv/a",
+            "bao-backup secrets history finds",
+            "bao-backup secrets history kv/a finds",
+        ),
+        ("secrets get 5c7ad90e kv/a", "bao-backup secrets history kv/b", "bao-backup secrets history kv/b"),
+        ("check --cluster x/y --context c", "bao-backup trigger", "bao-backup trigger x/y --context c"),
+        ("verify 5c7ad90e", "bao-backup unpin first", "bao-backup unpin KEY first"),
         # The same command keeps the options that limit what it deletes.
         (
             f"prune {DOCUMENT} --min-keep 50",
@@ -89,6 +98,11 @@ def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
     [
         (f"list {DOCUMENT}", "use the bao-backup that wrote it"),
         (f"list {DOCUMENT}", "run: bao-backup verify --target 's3://other?a=b' latest"),
+        (f"list {DOCUMENT}", "bao-backup prove 5c7ad90e --config b.yaml"),
+        (
+            "prove 5c7ad90e --unseal-keys -",
+            "run: bao-backup prove 5c7ad90e --unseal-keys - --target-name far",
+        ),
         (f"list {DOCUMENT}", "write a first document: bao-backup init"),
         (f"list {DOCUMENT}", "kubectl logs deployment/bao-backup check"),
         (f"init {URL}", "bao-backup check shows it"),
@@ -142,3 +156,14 @@ def test_the_hint_of_an_error_works_when_pasted(command, world):
     listing = command(*shlex.split(pasted), config=None)
     assert listing.code == 0
     assert key.rpartition("/")[2] in listing.out
+
+
+def test_a_command_with_a_url_names_the_credentials(command, world, tmp_path):
+    """The refusal of `discard` prints a `verify` of its own."""
+    key, credentials = world.add(0), tmp_path / "keys"
+    credentials.mkdir()
+    place = ("--target", f"file://{world.target}", "--credentials", str(credentials))
+    refusal = command("discard", key, *place, "--yes", config=None).complaint
+    pasted = shlex.split(re.search(r"bao-backup (verify .*)", refusal)[1])
+    assert pasted[pasted.index("--credentials") + 1] == str(credentials)
+    assert command(*pasted, config=None).code == 0

@@ -15,11 +15,13 @@ import click
 from bao_backup.cli.printed_commands import PROGRAM, CommandLine, format_words, options_by_name
 from bao_backup.core.errors.configuration import ConfigurationError
 
-_MENTION = re.compile(rf"(?<![\w/`-]){PROGRAM}(?= [a-z])")
+#: A command after "run: " was built in full by `printed_commands`.
+_MENTION = re.compile(rf"(?<![\w/`-])(?<!run: ){PROGRAM}(?= [a-z])")
+_END_OF_CLAUSE = re.compile(rf"; |\n|{PROGRAM} ")
 #: The next word, without the punctuation of the sentence around it.
 _NEXT_WORD = re.compile(r" ((?:'[^']*'|[^\s,;()'])*(?:'[^']*'|[^\s,;()'.:]))")
-#: An argument in a hint is a placeholder or a backup's name. Any other word belongs to the sentence.
-_ARGUMENT = re.compile(r"[A-Z]{3,}|\S+\.snap(\.age)?")
+#: An argument in a hint is a placeholder, a path or a backup's name. Any other word belongs to the sentence.
+_ARGUMENT = re.compile(r"[A-Z]{3,}|latest|\S*/\S*|\S+\.snap(\.age)?")
 
 _DOCUMENT = frozenset({"config", "secrets", "target_name"})
 _URL = frozenset({"target", "credentials"})
@@ -41,8 +43,10 @@ class _Mention(NamedTuple):
 
     path: tuple[str, ...]
     command: click.Command
-    #: The parameters of the options that the text has.
+    #: The parameters of the options that the clause names.
     parameters: frozenset[str]
+    #: How many arguments the text has.
+    arguments: int
     #: Where the command ends in the text.
     end: int
 
@@ -88,19 +92,21 @@ class HintCompleter:
         if isinstance(command, click.Group):
             return None
         options, choices = options_by_name(command), _choices_of_arguments(command)
-        parameters: set[str] = set()
-        length = len(path)
+        clause = _END_OF_CLAUSE.split(text[start:], maxsplit=1)[0]
+        named = (options.get(name) for name in re.findall(r"(?<= )--?[a-z][a-z-]*", clause))
+        parameters = frozenset(option.name for option in named if option and option.name)
+        length, arguments = len(path), 0
         while length < len(words):
             word = words[length]
             if option := options.get(word):
-                parameters.add(option.name or "")
                 length += 1 if option.is_flag else 2
             elif word in choices or _ARGUMENT.fullmatch(word):
                 length += 1
+                arguments += 1
             else:
                 break
         end = matches[min(length, len(words)) - 1].end()
-        return _Mention(path, command, frozenset(parameters), end)
+        return _Mention(path, command, parameters, arguments, end)
 
     def _options_for(self, mention: _Mention, text: str) -> list[str]:
         path, command = self._find_command(self._arguments)
@@ -113,9 +119,28 @@ class HintCompleter:
             return []  # init writes a new document, and a restore prints its commands in full
         accepted = {option.name or "" for option in options_by_name(mention.command).values()}
         carried = _carried_parameters(path, mention) & accepted
+        arguments = _missing_arguments(mention, command, ran)
         if "config" in accepted and _needs_document(ran, carried):
-            return ["--config", "FILE", *ran.options(carried & _SELECTION)]
-        return ran.options(carried)
+            return [*arguments, "--config", "FILE", *ran.options(carried & _SELECTION)]
+        return [*arguments, *ran.options(carried)]
+
+
+def _missing_arguments(mention: _Mention, command: click.Command, ran: CommandLine) -> list[str]:
+    """The required arguments that the text lacks: the typed backup and path, or placeholders."""
+    names = (argument.name for argument in _arguments_of(command))
+    typed = dict(zip(names, ran.arguments, strict=False))
+    # A backup called `key` is the one that failed, and the hint may mean another.
+    reused = {name: value for name, value in typed.items() if name in {"what", "path"}}
+    reused["cluster"] = typed.get("cluster") or "".join(ran.options({"cluster"})[-1:])
+    return [
+        reused.get(argument.name) or re.findall("[A-Z]+", argument.human_readable_name)[-1]
+        for argument in _arguments_of(mention.command)[mention.arguments :]
+        if argument.required
+    ]
+
+
+def _arguments_of(command: click.Command) -> list[click.Argument]:
+    return [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
 
 
 def _carried_parameters(ran: tuple[str, ...], mention: _Mention) -> frozenset[str]:
@@ -143,6 +168,5 @@ def _needs_document(ran: CommandLine, carried: frozenset[str]) -> bool:
 
 
 def _choices_of_arguments(command: click.Command) -> set[str]:
-    arguments = (parameter for parameter in command.params if isinstance(parameter, click.Argument))
-    choices = (argument.type for argument in arguments if isinstance(argument.type, click.Choice))
-    return {str(word) for choice in choices for word in choice.choices}
+    types = (argument.type for argument in _arguments_of(command))
+    return {str(word) for kind in types if isinstance(kind, click.Choice) for word in kind.choices}

@@ -57,6 +57,11 @@ class CommandLine:
         """All words, in their order."""
         return [word for part in self.parts for word in part.words]
 
+    @property
+    def arguments(self) -> list[str]:
+        """The words that are no options."""
+        return [word for part in self.parts if not part.parameter for word in part.words if word != "--"]
+
     def options(self, parameters: Collection[str]) -> list[str]:
         """The words of the options with these parameters."""
         return [word for part in self.parts if part.parameter in parameters for word in part.words]

@@ -34,7 +34,14 @@ from bao_backup.flows.catalog.sharing import describe_sharing
 from bao_backup.flows.catalog.unmanaged import find_after_change
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
-from bao_backup.wiring import bao_of, expiries_of_location, expiry_of_signing_key, run_keys_of, store_of
+from bao_backup.wiring import (
+    bao_of,
+    credentials_for_commands,
+    expiries_of_location,
+    expiry_of_signing_key,
+    run_keys_of,
+    store_of,
+)
 
 #: Seconds that retention has after a signal or the deadline, to finish its batch.
 RETENTION_GRACE = 30.0
@@ -177,10 +184,11 @@ def _finish(
     Failures are only warnings now: the backup has succeeded.
     """
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
-    warnings += watch.describe_loss(settings)
+    warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
     backups, fault = _list_backups(settings.prefix, store, taken)
     if forked := describe_fork(store, backups):
-        warnings += (f"{forked}; retention is on hold: {FORK_ADVICE}",)
+        name = next(backup.key for backup in backups if backup.forked).rpartition("/")[2]
+        warnings += (f"{forked}; retention is on hold: {FORK_ADVICE} {name}",)
     if sharing := describe_sharing(store, of_one_slot(backups)):
         warnings += (sharing,)
     else:

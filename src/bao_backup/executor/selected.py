@@ -27,6 +27,7 @@ from bao_backup.flows.catalog.source import Recorder
 from bao_backup.flows.catalog.stand_ins import Copies, Found
 from bao_backup.ports import Reporter, Store
 from bao_backup.terminal.progress import LogReporter
+from bao_backup.wiring import credentials_for_commands
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
     from bao_backup.core.documents.backup import BackupSpec
@@ -144,7 +145,8 @@ class SelectedBackups:
     @property
     def recorder(self) -> Recorder:
         """How damage of these backups is recorded."""
-        return Recorder(self.target.target, lambda: self.signing_key, self.describe_repair)
+        credentials = credentials_for_commands(self.target.credentials)
+        return Recorder(self.target.target, lambda: self.signing_key, self.describe_repair, credentials)
 
     def describe_repair(self, key: str) -> str:
         """How to repair the backup `key` here from another target. Empty if none has a good copy."""

@@ -23,7 +23,7 @@ from bao_backup.flows.catalog.source import Recorder
 from bao_backup.flows.catalog.stand_ins import Copies
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
-from bao_backup.wiring import signing_key_of, trusted_keys_of
+from bao_backup.wiring import credentials_for_commands, signing_key_of, trusted_keys_of
 
 #: Seconds that the primary target has to answer, before a fallback takes the safety backup.
 SAFETY_GRACE_SECONDS = 10.0
@@ -77,7 +77,11 @@ def locate(
             place.target,
             partial(open_store, place),
             name in deciding,
-            Recorder(place.target, partial(signing_key_of, settings)),
+            Recorder(
+                place.target,
+                partial(signing_key_of, settings),
+                credentials=credentials_for_commands(place.credentials),
+            ),
         )
         for name, place in places.items()
     ]

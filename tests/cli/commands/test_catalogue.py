@@ -141,7 +141,7 @@ def test_a_key_that_is_not_there(command: Command, world: World, arguments: str)
     answer = command(arguments, "nonsense", *file)
     assert (answer.code, answer.out) == (5, "")
     assert f"find the backup nonsense in file://{world.target}/default/prod" in answer.complaint
-    assert "no backup has this name among 1 backup; bao-backup list shows" in answer.complaint
+    assert f"among 1 backup; bao-backup list --config {world.config} shows" in answer.complaint
 
 
 def test_latest_is_a_proven_one(command: Command, world: World) -> None:
@@ -157,7 +157,7 @@ def test_show_of_an_unproven_one(command: Command, world: World) -> None:
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")
-    assert f"bao-backup verify {name} verifies it" in answer.complaint
+    assert f"bao-backup verify {name} --config {world.config} verifies it" in answer.complaint
 
 
 def test_a_receipt_that_is_none(command: Command, world: World) -> None:

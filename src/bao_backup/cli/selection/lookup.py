@@ -19,7 +19,7 @@ from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.catalog.source import Recorder
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.wiring import store_of_location
+from bao_backup.wiring import credentials_for_commands, store_of_location
 
 
 def lookup_of(
@@ -60,7 +60,8 @@ def _open(
         folder = f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
         place = BackupLocation(target=target, credentials=CredentialFiles(folder=folder), prefix=prefix)
         decides = name == PRIMARY or name in spec.fallback_names
-        recorder = Recorder(target, lambda: selected.signing_key)
+        credentials = credentials_for_commands(place.credentials)
+        recorder = Recorder(target, lambda: selected.signing_key, credentials=credentials)
         return NamedTarget(name, target, partial(store_of_location, place), decides, recorder)
 
     prefix, clock = selected.prefix, SystemClock()

@@ -41,7 +41,8 @@ def refuse_if_held(
     """Raise ConfigurationError or ObjectLockedError if anything but its damage keeps the backup."""
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
-        raise ConfigurationError(doing, "it is pinned", hint="run bao-backup unpin first")
+        hint = f"run bao-backup unpin {backup.key.rpartition('/')[2]} first"
+        raise ConfigurationError(doing, "it is pinned", hint=hint)
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
             name = marked.key.rpartition("/")[2]

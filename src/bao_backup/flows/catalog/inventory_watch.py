@@ -52,8 +52,8 @@ class InventoryWatch:
         #: The cluster's backups at the comparison. None: they could not be listed.
         self.backups: tuple[StoredBackup, ...] | None = None
 
-    def describe_loss(self, settings: RunSettings) -> tuple[str, ...]:
-        """Each loss in words, and how to find the paths of its mounts."""
+    def describe_loss(self, settings: RunSettings, key: str, credentials: str) -> tuple[str, ...]:
+        """Each loss of the new backup `key`, and the commands that show and accept it."""
         if not self.lost:
             return ()
         where = [
@@ -61,12 +61,14 @@ class InventoryWatch:
             format_target_url(settings.target),
             "--cluster",
             f"{settings.namespace}/{settings.name}",
+            *(["--credentials", credentials] if credentials else []),
         ]
         command = (
             f"bao-backup secrets list {join(where)} {self.previous.rpartition('/')[2]} --raw --unseal-keys -"
         )
         losses = (area.loss_in_words for area in self.lost)
-        hold = "retention keeps all older backups until you accept this loss with bao-backup accept"
+        accept = f"bao-backup accept {key.rpartition('/')[2]}"
+        hold = f"retention keeps all older backups until you accept this loss with {accept}"
         return (*losses, f"the paths of these mounts: {command}", hold)
 
     def compare(self, receipt: Receipt) -> Receipt:

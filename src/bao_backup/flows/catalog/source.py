@@ -31,6 +31,8 @@ class Recorder:
     signing_key: Callable[[], SigningKey | None] | None = None
     #: By a backup's key: which other target has a good copy, and how to repair it from there. May be empty.
     describe_repair: Callable[[str], str] = lambda _key: ""
+    #: The folder or file with the store's credentials, for the same commands. Empty: the environment.
+    credentials: str = ""
 
 
 @dataclass(frozen=True)
@@ -62,6 +64,8 @@ class SnapshotSource:
             options = ("--target", url, "--cluster", f"{namespace}/{cluster}")
         elif target is not None:
             options = ("--target", format_target_url(target))
+        if self.recorder and self.recorder.credentials:
+            options += ("--credentials", self.recorder.credentials)
         return shlex.join(("bao-backup", name, *options, *arguments))
 
 
