@@ -24,6 +24,7 @@ from bao_backup.core.errors.restore import (
     RestoreError,
     RestoreRefusedError,
     RestoreSealedError,
+    RestoreUnknownError,
     SafetyBackupError,
     SnapshotNewerError,
 )
@@ -31,6 +32,7 @@ from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.restore.settings import BackupChoice
+from bao_backup.core.run.result import restored
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Node
 from bao_backup.core.snapshot.contents import Seal
@@ -358,6 +360,25 @@ def test_another_seal_is_told() -> None:
     with site.flow() as flow:
         (warning,) = flow.prove().warnings
     assert "seal is shamir, 1 of 1 shares, the server's is shamir, 3 of 5 shares" in warning
+
+
+@pytest.mark.parametrize("known", [True, False])
+def test_after_another_clusters_backup_the_leader_restarts_too(known: bool) -> None:
+    """That is also said if the outcome stays unknown. A result's message is one line, without commands."""
+    site = RestoreSite()
+    site.cluster.cluster_id = "another"
+    with site.flow(bao=None if known else site.slow(), force=True) as flow:
+        proposal = flow.prove()
+        if known:
+            done = flow.carry_out(proposal)
+            assert done.next_steps[0].startswith("restart every node")
+            assert "systemctl restart" in done.next_steps[-2]
+            assert "systemctl" not in restored(done).message
+        else:
+            site.cluster.applies = False
+            with pytest.raises(RestoreUnknownError):
+                flow.carry_out(proposal)
+            assert flow.warnings[-1].startswith("if the server has the backup: afterwards restart every node")
 
 
 def test_other_keys_are_refused_by_the_server_and_taken_with_force() -> None:

@@ -111,7 +111,7 @@ def _restart_of(node: Standby, stale: StaleStandbys) -> str:
         pod = pod._replace(namespace=namespace_in(f"{address} {node.address}") or pod.namespace)
         commands = restart_pod(pod, stale.product, needs_keys=needs_keys)
     else:
-        first += f"on {host_of(address)} "
+        first += f"on {host_of(address) or 'its machine'} "
         commands = restart_service(node.address, stale.product, needs_keys=needs_keys)
     return with_commands(f"{node.name}: {first}run", commands)
 

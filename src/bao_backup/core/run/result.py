@@ -14,7 +14,7 @@ from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
 from bao_backup.core.run.outcome import NOT_CHECKED, Outcome, Result, RetentionOutcome
-from bao_backup.core.server.nodes import StaleStandbys
+from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
 
 if TYPE_CHECKING:  # only restores load it
@@ -89,7 +89,8 @@ def restored(done: CompletedRestore) -> Result:
                 *done.next_steps[:urgent],
                 f"{done.key} is restored to {done.namespace}/{done.name}",
                 f"{done.leader.address} {done.evidence}",
-                *done.next_steps[urgent:],
+                # Commands need lines of their own. Whoever shows them makes them from `stale_standbys`.
+                *(step for step in done.next_steps[urgent:] if "\n" not in step),
             )
         ),
         exit_code=0,
@@ -239,7 +240,10 @@ def _few_standbys(stale: StaleStandbys | None, room: _Room) -> StaleStandbys | N
     while nodes and len(msgspec.json.encode(nodes)) > (room.message + 1000 if room.lines else 0):
         nodes = nodes[:-1]
     more = None if stale.more is None else stale.more + len(stale.nodes) - len(nodes)
-    return replace(stale, nodes=nodes, more=more)
+    leader = stale.leader
+    if leader is not None and len(msgspec.json.encode(leader)) > room.message:
+        leader = Standby(name="the leader")
+    return replace(stale, nodes=nodes, more=more, leader=leader)
 
 
 def _whole_key(key: str) -> str:

@@ -72,7 +72,7 @@ class Standby(Value, frozen=True, kw_only=True, omit_defaults=False):
     def describe(self) -> str:
         """Its name, with its address."""
         where = self.address or self.raft_address
-        facts = [*([where] if where != self.name else []), *([] if self.voter else ["non-voter"])]
+        facts = [*([where] if where not in ("", self.name) else []), *([] if self.voter else ["non-voter"])]
         return f"{self.name} ({', '.join(facts)})" if facts else self.name
 
 

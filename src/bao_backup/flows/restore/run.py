@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError
+from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.restore.compatibility import slow_source
 from bao_backup.core.restore.outcome import doubts, explain_refusal, next_steps
@@ -248,6 +248,11 @@ class RestoreFlow:
             )
         except RestoreSealedError:
             self._server.login.forget()
+            raise
+        except RestoreUnknownError:
+            # No later check shows a former TLS key before a node is cut off.
+            if (stale := proposal.stale_standbys) and stale.leader:
+                self._warn((f"if the server has the backup: {forecast(stale)}",))
             raise
         self._warn(doubts(found.evidence))
         return self._done(proposal, found)

@@ -430,11 +430,19 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     assert (warning.reason, warning.warning) == ("StaleStandbys", True)
     assert warning.message.startswith("restart the standbys prod-0")
     assert len(warning.message) <= 1024
-    assert "kubectl -n default delete pod prod-1" in warning.message or "RestartRequired" in warning.message
+    assert warning.message.endswith("RestartRequired of the OpenBaoRestore has the commands")
     world.look()
     world.look()
     assert world.status().phase is RestorePhase.COMPLETED
     assert world.told().count("StaleStandbys") == 1
     told = world.status().condition("RestartRequired").message
-    listed = told.count("delete pod")
+    listed = told.count("\n    kubectl -n default delete pod")
     assert listed == count if count < 10 else f"and {count - listed} more" in told
+
+
+def test_a_short_result_keeps_the_restart_of_the_leader() -> None:
+    """However long its name is: restarting only the standbys would cut it off."""
+    stale = StaleStandbys(nodes=(Standby(name="b"),), leader=Standby(name="a" * 4000))
+    sent = encode_result(replace(RestoreWorld().good(), stale_standbys=stale))
+    assert len(sent) <= LARGEST_RESULT
+    assert decode_result(sent).stale_standbys.leader == Standby(name="the leader")

@@ -255,8 +255,7 @@ def _report_end(
         write_out(for_command(status.message.partition(NEXT)[0], source))
         if action := status.condition(ACTION_REQUIRED):
             write_out(f"next: {action.message}")
-        restart = status.condition(RESTART_REQUIRED)
-        if restart and restart.message.rpartition("; ")[2] not in status.message:  # a Job's result is short
+        if restart := status.condition(RESTART_REQUIRED):
             write_out(restart.message)
     for line in way_back(found.document, source, status):
         print_message(line)
