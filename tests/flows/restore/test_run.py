@@ -471,7 +471,7 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
     """The error says what to do first."""
     for state, hint in (
         (NodeState.SEALED, "unseal the cluster first"),
-        (NodeState.NOT_INITIALISED, "initialise"),
+        (NodeState.NOT_INITIALISED, "--init"),
     ):
         site = RestoreSite()
         site.cluster.set_all(state)
