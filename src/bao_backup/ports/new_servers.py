@@ -32,9 +32,10 @@ class NewNode(Protocol):
         """
         ...
 
-    def unseal(self, keys: Sequence[bytes]) -> None:
-        """Send the keys, in place of any that were entered before. A joining node stays sealed for a while.
+    def unseal(self, keys: Sequence[bytes]) -> bool:
+        """Send the keys, in place of any that were entered before. Returns whether the node is unsealed.
 
+        A joining node stays sealed until it has the leader's data.
         Raises KeysRefusedError if the keys do not decrypt its data.
         """
         ...

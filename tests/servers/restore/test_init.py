@@ -1,16 +1,14 @@
 """`restore --init` into real servers that are not initialised."""
 
-import json
 import signal
 from contextlib import ExitStack, contextmanager
 from types import SimpleNamespace
 
 import pytest
-from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, SEALED, STANDBY
 from tests.harness.openbao.seals import static_seal, transit_seal
-from tests.harness.openbao.server_program import OPENBAO, program
+from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
 from tests.harness.process import wait_until
 from tests.servers.program import Site, Witness
 
@@ -115,8 +113,11 @@ def assert_serves(cluster, lost):
     )
 
 
-@pytest.mark.parametrize("retry_join", [True, False])
-@every_server
+@pytest.mark.parametrize(
+    ("server_name", "retry_join"),
+    [(OPENBAO, True), (OPENBAO_BEFORE, False), (VAULT, True)],
+    indirect=["server_name"],
+)
 def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     """With `retry_join`, the others first get a challenge for the throwaway keys."""
     cluster = new(count=3, retry_join=retry_join)
@@ -190,8 +191,9 @@ def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, n
         assert "lacks the backup; stop it, empty its data folder" in ended.err
 
 
-@pytest.mark.parametrize("retry_join", [True, False])
-@every_server
+@pytest.mark.parametrize(
+    ("server_name", "retry_join"), [(OPENBAO, True), (VAULT, False)], indirect=["server_name"]
+)
 def test_an_automatic_seal_needs_the_printed_restarts(
     site, new, openbao, server_name, authority, tmp_path_factory, retry_join
 ):
@@ -222,7 +224,7 @@ def test_a_static_seal_is_checked_as_far_as_it_can_be(site, authority, tmp_path_
     for seal, reason in reasons.items():
         with empty_servers(tmp_path_factory.mktemp("new"), name, authority, seal=seal) as cluster:
             ended = begin(site, lost, cluster).wait(120)
-            assert ended.result["reason"] == reason, json.dumps(ended.result)
+            assert ended.result["reason"] == reason, ended.err
             assert (cluster.nodes[0].health() == NOT_INITIALISED) == (reason == "OtherSeal")
             if reason == "RestoreSucceeded":
                 assert_serves(cluster, lost)

@@ -165,17 +165,20 @@ class HttpNewNode:
         self.token = response.root_token
         return keys[: seal.threshold]
 
-    def unseal(self, keys: Sequence[bytes]) -> None:
+    def unseal(self, keys: Sequence[bytes]) -> bool:
         """https://openbao.org/api-docs/system/unseal/ ."""
         doing = f"unseal {self._place}"
         if self._ask(doing, "GET", _SEAL_STATUS).decode().get("progress"):
             self._ask(doing, "PUT", _UNSEAL, {"reset": True})
         encoded = tuple(b64encode(key).decode() for key in keys)
+        is_unsealed = False
         for key in encoded:
             reply = self._call(doing, "PUT", _UNSEAL, {"key": key}, slow=True)
             if reply.status != 200:
                 kind = KeysRefusedError if _WRONG_KEY.encode() in reply.body else RestoreRefusedError
                 raise kind(doing, f"it answers {reply.describe(encoded)}")
+            is_unsealed = reply.decode().get("sealed") is False
+        return is_unsealed
 
     def membership(self) -> Standby:
         """https://openbao.org/api-docs/system/storage/raft/ ."""

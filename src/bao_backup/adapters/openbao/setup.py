@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import http.client
-from base64 import b64decode, b64encode
+from base64 import b64encode
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import closing, contextmanager
 from typing import Any
@@ -11,8 +11,7 @@ from urllib.parse import quote
 
 from bao_backup.adapters.openbao.calls import Reply, call
 from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, trust
-from bao_backup.adapters.openbao.health import probe_health
-from bao_backup.adapters.openbao.restore import send
+from bao_backup.adapters.openbao.new_servers import HttpNewNode
 from bao_backup.adapters.openbao.root_token import RootTokenMaker
 from bao_backup.adapters.openbao.snapshot.stream import begin
 from bao_backup.core.barrier.mounts import Mount
@@ -20,14 +19,15 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
+from bao_backup.core.errors.keys import KeysRefusedError
 from bao_backup.core.errors.restore import RestoreRefusedError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import Leader, NodeState
+from bao_backup.core.snapshot.contents import Seal
 
-#: A server responds to a restore after it has checked the whole snapshot.
-_ANSWER_SECONDS = 3600.0
+_STILL_SEALED = "it is still sealed after it received its key"
 
 
 class HttpServerSetup:
@@ -40,58 +40,55 @@ class HttpServerSetup:
             auth=Auth(method=AuthMethod.TOKEN),
             connect_seconds=30.0,
         )
-        self._token = ""
         self._trust = trust("")  # slow to make, and of no use on a socket
+        self._node = HttpNewNode(self._address, self._settings, self._trust)
 
     @property
     def token(self) -> str:
         """The root token of the last login."""
-        return self._token
+        return self._node.token
 
     def state(self) -> NodeState:
-        return probe_health(self._address, self._settings, self._trust).state
+        return self._node.status().state
 
     def initialise(self) -> bytes:
-        """https://openbao.org/api-docs/system/init/ ."""
-        shares = {"secret_shares": 1, "secret_threshold": 1}
-        keys = self._ask("initialise the drill's server", "PUT", "/v1/sys/init", shares)
-        self._token = str(keys["root_token"])
-        key = b64decode(keys["keys_base64"][0])
+        with _as_failure("initialise the drill's server"):
+            (key,) = self._node.initialize(Seal(type="shamir", shares=1, threshold=1))
         self.unseal(key)
         return key
 
     def unseal(self, key: bytes) -> None:
-        """https://openbao.org/api-docs/system/unseal/ ."""
-        self._unseal("unseal the drill's server", "/v1/sys/unseal", key)
+        doing = "unseal the drill's server"
+        with _as_failure(doing):
+            if not self._node.unseal([key]):
+                raise DrillFailedError(doing, _STILL_SEALED)
 
     def unseal_namespace(self, path: str, key: bytes) -> None:
-        self._unseal(f"unseal the namespace {path} in the drill's server", _in_parent(path, "{}/unseal"), key)
+        doing = f"unseal the namespace {path} in the drill's server"
+        status = self._ask(doing, "PUT", _in_parent(path, "{}/unseal"), {"key": b64encode(key).decode()})
+        if status.get("data", status).get("sealed") is not False:
+            raise DrillFailedError(doing, _STILL_SEALED)
 
     def unlock_namespace(self, path: str) -> None:
         """A root token needs no unlock key."""
         doing = f"unlock the namespace {path} in the drill's server"
         self._ask(doing, "PUT", _in_parent(path, "api-lock/unlock/{}"), {})
 
-    def _unseal(self, doing: str, path: str, key: bytes) -> None:
-        status = self._ask(doing, "PUT", path, {"key": b64encode(key).decode()})
-        if status.get("data", status).get("sealed") is not False:
-            raise DrillFailedError(doing, "it is still sealed after it received its key")
-
     def log_in(self, key: bytes) -> None:
         leader = Leader(address=self._address.endpoint.address)
         try:
-            self._token = RootTokenMaker(leader, self._settings).make(lambda _number, _required: key)
+            self._node.token = RootTokenMaker(leader, self._settings).make(lambda _number, _required: key)
         except (LeaderError, LoginError, ConfigurationError) as error:
             raise DrillInconclusiveError("log in to the drill's server", error.why) from error
 
     def load(self, chunks: Iterator[bytes], size: int) -> None:
         with _as_failure("load the backup into the drill's server"):
-            send(self._connection(), self._token, chunks, size, force=True, answer_seconds=_ANSWER_SECONDS)
+            self._node.load(chunks, size)
 
     def snapshot(self) -> Generator[bytes, None, None]:
         with (
             _as_failure("read the data of the drill's server"),
-            closing(begin(self._connection(), self._token, self._settings.stall_seconds)) as stream,
+            closing(begin(self._connection(), self._node.token, self._settings.stall_seconds)) as stream,
         ):
             yield from stream
 
@@ -126,7 +123,7 @@ class HttpServerSetup:
 
     def _call(self, doing: str, method: str, path: str, body: Mapping[str, object] | None = None) -> Reply:
         try:
-            return call(self._connection(), method, path, token=self._token, body=body)
+            return call(self._connection(), method, path, token=self._node.token, body=body)
         except (OSError, http.client.HTTPException) as error:
             raise DrillInconclusiveError(doing, explain(error, self._settings.connect_seconds)) from error
 
@@ -145,7 +142,7 @@ def _as_failure(doing: str) -> Iterator[None]:
     """Turn errors of the server into those of the port. Errors of the backup's store stay as they are."""
     try:
         yield
-    except RestoreRefusedError as error:
+    except (RestoreRefusedError, KeysRefusedError) as error:
         raise DrillFailedError(doing, error.why, details=error.details) from error
     except (LeaderError, LoginError, SnapshotError, RestoreUnknownError) as error:
         raise DrillInconclusiveError(doing, error.why, details=error.details) from error

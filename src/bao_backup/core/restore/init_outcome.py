@@ -101,7 +101,7 @@ def _find_out(proposal: InitProposal) -> str:
         keys = describe_needed_keys(proposal.seal)
         sign = f"it seals itself and then opens with {keys}"
     elif expected := _expected_id(proposal):
-        sign = f"{_command(first, 'status')} shows the cluster id {expected}"
+        sign = f"{_command(proposal, 'status', first)} shows the cluster id {expected}"
     else:
         sign = "a login from the time of the backup works"
     then = f" (then {_restart(proposal)})" if proposal.seal.automatic else ""
@@ -143,18 +143,17 @@ def steps_after(proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeS
     if seal.automatic:
         steps.append(_restart(proposal))
     elif sealed:
-        steps.append(f"unseal {first.name} with {describe_needed_keys(seal)}: {_unseal(first)}")
+        steps.append(f"unseal {first.name} with {describe_needed_keys(seal)}: {_unseal(proposal, first)}")
     for node in (*waiting, *proposal.absent):
         if seal.automatic and node.state is NodeState.SEALED:
             steps.append(f"leave {node.name} running: it unseals itself within a minute of that restart")
             continue
-        join = _command(node, "operator raft join", first.address, product=first.product)
-        step = f"let {node.name} join, by its retry_join or with {join}"
+        step = f"let {node.name} join, by its retry_join or with {_join(proposal, node)}"
         if node in proposal.absent:
             step = f"start the server with an empty data folder, and {step}"
         if not seal.automatic:
             keys = "the same keys" if sealed else describe_needed_keys(seal)
-            step += f", and unseal it with {keys}: {_unseal(node, first.product)}"
+            step += f", and unseal it with {keys}: {_unseal(proposal, node)}"
         steps.append(step)
     if namespaces := proposal.contents.inventory.sealed_namespaces_in_words:
         steps.append(f"the backup has {namespaces}")
@@ -170,13 +169,21 @@ def _restart(proposal: InitProposal) -> str:
     )
 
 
-def _unseal(node: NodeStatus, product: str = "") -> str:
-    return f"run {_command(node, 'operator unseal', product=product)} for each key"
+def _unseal(proposal: InitProposal, node: NodeStatus) -> str:
+    return f"run {_command(proposal, 'operator unseal', node)} for each key"
 
 
-def _command(node: NodeStatus, command: str, *arguments: str, product: str = "") -> str:
-    program = "vault" if (node.product or product) == VAULT else "bao"
-    return f"`{program} {command} {shlex.join([f'-address={node.address}', *arguments])}`"
+def _join(proposal: InitProposal, node: NodeStatus) -> str:
+    trust = [f"-leader-ca-cert=@{proposal.ca_file}"] if proposal.ca_file else []
+    return _command(proposal, "operator raft join", node, *trust, proposal.new_nodes[0].address)
+
+
+def _command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
+    """A command of the server's own program, for this node."""
+    program = "vault" if proposal.leader.product == VAULT else "bao"
+    options = {"address": node.address, "ca-cert": proposal.ca_file, "tls-server-name": proposal.server_name}
+    words = [f"-{name}={value}" for name, value in options.items() if value]
+    return f"`{program} {command} {shlex.join([*words, *arguments])}`"
 
 
 def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:

@@ -29,6 +29,9 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
     absent: tuple[NodeStatus, ...] = ()
     #: Whether unseal keys were given. They open the backup.
     has_keys: bool = False
+    #: The TLS settings for printed commands. Empty if there are none.
+    ca_file: str = ""
+    server_name: str = ""
 
     @property
     def keys_in_words(self) -> str:

@@ -72,7 +72,7 @@ class FirstNode:
                 why = "it is a load balancer: other nodes answer there, too"
                 raise InitIncompleteError(f"restore into {self._name}", why, hint="name each node by itself")
             if self._throwaway_keys:
-                self._node.unseal(self._throwaway_keys)
+                self._open(self._throwaway_keys)
             self._wait_for("become active", _is_active, self._retry.leader_wait)
             return self._node.membership()
 
@@ -89,10 +89,15 @@ class FirstNode:
         """Unseal it with the backup's keys, and wait until it leads."""
         self._context.reporter.report(f"unsealing {self._name} with the backup's keys")
         with self._cancellable():
-            self._node.unseal(keys)
+            self._open(keys)
             status = self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)
         self.stage = InitStage.SERVING
         return status
+
+    def _open(self, keys: Sequence[bytes]) -> None:
+        if not self._node.unseal(keys):
+            why = "it is still sealed after it received all keys, as if somebody else entered keys, too"
+            raise RestoreRefusedError(f"unseal {self._name}", why)
 
     @property
     def _settle_seconds(self) -> float:
@@ -134,7 +139,7 @@ class FirstNode:
         """A server seals itself when it has data of other keys, but also when it fails to write them."""
         status = self._wait_for("apply the backup", _is_sealed, self._settle_seconds)
         try:
-            self._node.unseal(self._throwaway_keys)
+            self._open(self._throwaway_keys)
         except KeysRefusedError:
             self.stage = InitStage.RESTORED
             return status

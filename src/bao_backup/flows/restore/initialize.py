@@ -13,7 +13,12 @@ from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import RestoreError
-from bao_backup.core.restore.compatibility import compare_versions, product_of_backup, snapshot_version
+from bao_backup.core.restore.compatibility import (
+    compare_versions,
+    product_of_backup,
+    slow_source,
+    snapshot_version,
+)
 from bao_backup.core.restore.init_outcome import (
     InitStage,
     compare_cluster_ids,
@@ -36,6 +41,7 @@ from bao_backup.core.restore.initialization import (
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.file_names import ends_with_command
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.restore.first_node import FirstNode
 from bao_backup.flows.restore.joining import join_nodes
@@ -57,6 +63,11 @@ class CheckedKeys(NamedTuple):
 
 #: Reads the given unseal keys, and raises unless they open this backup. It may ask people.
 CheckKeys = Callable[[SnapshotSource], CheckedKeys]
+
+
+class _Survey(NamedTuple):
+    given: tuple[NodeStatus, ...]
+    former: tuple[NodeStatus, ...]
 
 
 class InitFlow:
@@ -113,10 +124,13 @@ class InitFlow:
 
     def prove(self) -> InitProposal:
         """Verify the backup, then check the servers and the keys. Changes nothing."""
+        begun = self._context.clock.monotonic()
         backup = self._source.prove()
+        reading_seconds = self._context.clock.monotonic() - begun
         self.key, contents = backup.stored.key, backup.contents
         seal = seal_of_backup(contents.inventory, keys_given=self._check_keys is not None)
-        nodes, absent = self._find_new_nodes()
+        given, former = self._wait_for_new_server()
+        nodes, absent = sort_nodes(given)
         warnings = [*self._lookup_warnings, *backup.warnings]
         for node in nodes:
             check_node(node, contents.inventory, seal)
@@ -124,7 +138,7 @@ class InitFlow:
         if self._check_keys is not None:
             stored = SnapshotSource(self._source.store, backup.stored, self._context, backup.receipt)
             self._keys = self._check_keys(stored)
-        warnings += (*self._keys.warnings, *describe_risks(contents, seal, absent))
+        warnings += (*self._keys.warnings, *describe_risks(contents, seal, (*absent, *sort_nodes(former)[1])))
         self.warnings = tuple(dict.fromkeys(warnings))
         return InitProposal(
             namespace=self._settings.namespace,
@@ -138,23 +152,28 @@ class InitFlow:
             receipt=backup.receipt,
             encrypted=backup.encrypted,
             force=True,
-            warnings=self.warnings,
+            warnings=(*self.warnings, *slow_source(reading_seconds)),
             new_nodes=nodes,
             absent=absent,
             has_keys=bool(self._keys.shares),
+            ca_file=self._ca_file_for_people(),
+            server_name="" if self._settings.restore else self._settings.bao.connection.server_name,
         )
 
-    def _find_new_nodes(self) -> tuple[tuple[NodeStatus, ...], tuple[NodeStatus, ...]]:
-        """Wait until a new server answers. Returns the new nodes, and the addresses without one."""
+    def _ca_file_for_people(self) -> str:
+        """The CA file, unless its name means nothing in another command: that of a pipe, or inside a Job."""
+        file = self._settings.bao.connection.ca_file
+        return "" if self._settings.restore or ends_with_command(file) else file
+
+    def _wait_for_new_server(self) -> _Survey:
         clock, cancellation, reporter, _ = self._context
         allowed = min(self._retry.leader_wait, self._retry.refused_wait)
         until, reported = clock.monotonic() + allowed, ""
         while True:
             found = self._survey()
-            nodes, absent = sort_nodes(found)
-            if nodes:
-                return nodes, absent
-            error, remaining = no_server_error(found), cancellation.remaining
+            if any(node.state is NodeState.NOT_INITIALISED for node in found.given):
+                return found
+            error, remaining = no_server_error(found.given), cancellation.remaining
             if clock.monotonic() >= until or (remaining is not None and remaining <= 2 * self._retry.pause):
                 raise error
             if error.why != reported:
@@ -162,13 +181,12 @@ class InitFlow:
                 reported = error.why
             cancellation.wait(self._retry.pause)
 
-    def _survey(self) -> Sequence[NodeStatus]:
-        """The given servers. Raises if one of them, or of the former ones, is or may be initialised."""
-        given = self._servers.survey()
-        everything = (*given, *(self._former.survey() if self._former else ()))
-        refuse_initialized(everything)
-        refuse_unverified(everything)
-        return given
+    def _survey(self) -> _Survey:
+        """Ask all servers. Raises if one of them is or may be initialised."""
+        given, former = self._servers.survey(), self._former.survey() if self._former else ()
+        refuse_initialized((*given, *former))
+        refuse_unverified((*given, *former))
+        return _Survey(given, former)
 
     def _compare_versions(self, backup: ProvenBackup, node: NodeStatus) -> tuple[str, ...]:
         version = snapshot_version(backup.contents, backup.receipt)
@@ -182,7 +200,7 @@ class InitFlow:
             raise InternalError(f"restore {proposal.location}", "this flow has initialised a server already")
         self._proposal = proposal
         # A person may have taken long to answer.
-        now = self._survey()
+        now = self._survey().given
         if changed := [node.name for node in proposal.new_nodes if node not in now]:
             why = f"{', '.join(changed)} does not answer as it did before the confirmation"
             raise RestoreError(f"restore {proposal.location}", why, hint="run it again")

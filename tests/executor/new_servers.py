@@ -1,0 +1,123 @@
+"""New servers in memory, which behave as the real ones of `tests/servers/restore/test_init.py` do."""
+
+from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.core.errors.restore import RestoreRefusedError, RestoreUnknownError
+from bao_backup.core.errors.server import LeaderLostError
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import NodeState, Standby
+
+THROWAWAY_KEYS, OLD_KEYS = (b"throwaway",), (b"old",)
+
+
+class MemoryNode:
+    """One node. `data` is None while it is not initialised, then "empty", "challenge" or "backup"."""
+
+    def __init__(self, servers, address):
+        self.servers = servers
+        self.address = address
+        self.data = None
+        self.state = NodeState.NOT_INITIALISED
+        self.received_keys = []
+        self.loads = 0
+        #: Whether it writes a snapshot that it has accepted, and whether it can reach a leader.
+        self.applies = self.joins = True
+
+    def status(self):
+        """As the port."""
+        answers = self.state is not NodeState.UNREACHABLE
+        return NodeStatus(
+            address=self.address,
+            state=self.state,
+            description=self.state.value,
+            initialized=self.data is not None if answers else None,
+            version=self.servers.version,
+            seal_type=self.servers.seal_type,
+            storage_type=self.servers.storage_type,
+        )
+
+    def is_alone(self):
+        """As the port."""
+        with self.servers.call("is_alone"):
+            return not self.servers.balanced
+
+    def initialize(self, seal):
+        """As the port."""
+        with self.servers.call("initialize"):
+            self.data, self.state = "empty", NodeState.ACTIVE if seal.automatic else NodeState.SEALED
+            return () if seal.automatic else THROWAWAY_KEYS
+
+    def unseal(self, keys):
+        """As the port."""
+        with self.servers.call("unseal"):
+            self.received_keys += keys
+            if tuple(keys) != (THROWAWAY_KEYS if self.data == "empty" else OLD_KEYS):
+                raise KeysRefusedError("unseal", "cipher: message authentication failed")
+            self.state = NodeState.STANDBY if self.data == "challenge" else NodeState.ACTIVE
+            return True
+
+    def membership(self):
+        """As the port."""
+        with self.servers.call("membership"):
+            return Standby(name="node0", address=self.address, raft_address="node0:8201")
+
+    def load(self, chunks, size):
+        """As the port."""
+        self.loads += 1
+        with self.servers.call("load", lost=RestoreUnknownError):
+            assert sum(map(len, chunks)) == size
+            if self.applies:
+                self.data = "backup"
+            if self.servers.seal_type == "shamir" or not self.servers.has_seal_key:
+                self.state = NodeState.SEALED
+
+    def knows_token(self):
+        """As the port."""
+        with self.servers.call("knows_token"):
+            return self.data == "empty"
+
+    def join(self, leader_address):
+        """As the port."""
+        with self.servers.call("join"):
+            if not self.joins:
+                raise RestoreRefusedError(f"join {leader_address}", "failed to get raft challenge")
+            self.data, self.state = "challenge", NodeState.SEALED
+
+    def interrupt(self):
+        """No call of a node in memory blocks."""
+
+
+class MemoryServers:
+    """The port `NewServers`. `fault` runs before or after the call with the number `fault_at`."""
+
+    def __init__(self, count=3, seal_type="shamir"):
+        self.nodes = [MemoryNode(self, f"https://node{number}:8200") for number in range(count)]
+        self.seal_type, self.storage_type, self.version = seal_type, "raft", "2.4.4"
+        self.balanced, self.has_seal_key = False, True
+        self.calls = []
+        self.fault, self.fault_at, self.fault_after = None, -1, False
+
+    def survey(self):
+        """As the port."""
+        return tuple(node.status() for node in self.nodes)
+
+    def node(self, status):
+        """As the port."""
+        return next(node for node in self.nodes if node.address == status.address)
+
+    def call(self, name, lost=LeaderLostError):
+        """Around each call. `lost` is its error when the response is lost."""
+        self.calls.append(name)
+        return _Call(self, len(self.calls) - 1 == self.fault_at, lost)
+
+
+class _Call:
+    def __init__(self, servers, is_faulty, lost):
+        self._servers, self._is_faulty, self._lost = servers, is_faulty, lost
+
+    def __enter__(self):
+        if self._is_faulty and not self._servers.fault_after:
+            self._servers.fault(LeaderLostError)
+
+    def __exit__(self, *_):
+        if self._is_faulty and self._servers.fault_after:
+            self._servers.fault(self._lost)

@@ -1,0 +1,263 @@
+"""A restore into new servers: whatever fails, the result says the true state of the server."""
+
+import json
+from contextlib import nullcontext
+
+import pytest
+from msgspec.structs import replace
+from tests.executor.new_servers import OLD_KEYS, MemoryServers
+from tests.flows.restore.site import RestoreSite
+from tests.flows.site import EARLIER
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
+from bao_backup.core.restore.initialization import sort_nodes
+from bao_backup.core.restore.settings import BackupChoice
+from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_result
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.snapshot.writer import build_archive
+from bao_backup.executor.restore import RestorePorts, execute_restore
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.restore.initialize import CheckedKeys
+from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.run_context import RunContext
+from bao_backup.testing.store import Fault, FaultyStore
+
+QUICK = RestoreRetryPolicy(
+    pause=0.001, leader_wait=0.05, settle_wait=0.05, join_wait=0.2, automatic_join_wait=0.02
+)
+SECRET = "hvs.do-not-tell"
+SHAMIR_CALLS = ["initialize", "is_alone", "unseal", "membership", "load", "unseal", "unseal"]
+SHAMIR_CALLS += ["join", "join", "unseal", "unseal"]
+STATIC_CALLS = ["initialize", "is_alone", "membership", "load", "knows_token", "join", "join"]
+
+
+class InitRun:
+    """One restore of a backup with this kind of seal into three new nodes."""
+
+    def __init__(self, folder, seal_type="shamir"):
+        self.site = RestoreSite()
+        self.store = self.site.store
+        self.servers, self.former = MemoryServers(3, seal_type), MemoryServers(1)
+        self.first = self.servers.nodes[0]
+        self.stop = Cancellation(SystemClock())
+        self.on_proposal = lambda: None
+        self.check_keys = lambda _backup: CheckedKeys(OLD_KEYS)
+        self.changes = {}
+        if seal_type != "shamir":
+            seal = json.dumps({"type": seal_type, "secret_shares": 1, "secret_threshold": 1}).encode()
+            file = folder / "backup.snap"
+            file.write_bytes(b"".join(build_archive([(b"core/seal-config", seal)], index=1, term=2)))
+            self.check_keys, self.changes = None, {"choice": BackupChoice(file=str(file)), "source": None}
+
+    def end(self, **changes):
+        """The result."""
+        settings = self.site.settings(initialize=True, safety=None, **self.changes, **changes)
+        ports = RestorePorts(
+            store=lambda *_: self.store,
+            retry=QUICK,
+            new_servers=lambda access: self.former if access.skip_verify else self.servers,
+            check_keys=self.check_keys,
+        )
+        context = RunContext(SystemClock(), self.stop, self.site.reporter)
+        return execute_restore(
+            settings, context, {}, lambda *_: self.on_proposal(), nullcontext, ports
+        ).result
+
+
+@pytest.fixture
+def run(tmp_path):
+    """A restore with unseal keys that would go well."""
+    return InitRun(tmp_path)
+
+
+def assert_tells_the_truth(result, run):
+    """Exactly one state is named, it is the server's, and the exit code fits it."""
+    has_backup, message = run.first.data == "backup", result.message
+    if result.succeeded:
+        assert has_backup
+        return
+    claims = {
+        "nothing was changed": (run.first.data is None, {1, 3, 4, 5, 6, 7, 8}),
+        "and lacks the backup": (not has_backup and "empty their data folders" in message, {4, 5, 7, 8}),
+        "may have the backup": (run.first.loads > 0 and "otherwise stop all" in message, {9}),
+        "the backup: do not restore again": (has_backup, {4, 7}),
+    }
+    ((is_true, codes),) = [claim for words, claim in claims.items() if words in message]
+    assert is_true, message
+    assert result.exit_code in codes, message
+    assert SECRET not in message
+
+
+@pytest.mark.parametrize(("seal_type", "calls"), [("shamir", SHAMIR_CALLS), ("static", STATIC_CALLS)])
+def test_without_a_fault_these_are_all_the_steps(tmp_path, seal_type, calls):
+    """The test of faults covers each of them."""
+    run = InitRun(tmp_path, seal_type)
+    result = run.end()
+    assert (result.reason, run.servers.calls) == ("RestoreSucceeded", calls)
+    assert result.restart_required == (seal_type == "static")
+    assert ("leave https://node1:8200 running" in result.next_step) == (seal_type == "static")
+
+
+@pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
+@pytest.mark.parametrize("kind", ["signal", "lost", "defect"])
+@pytest.mark.parametrize(
+    ("seal_type", "step"),
+    [*(("shamir", n) for n in range(len(SHAMIR_CALLS))), *(("static", n) for n in range(len(STATIC_CALLS)))],
+)
+def test_a_fault_at_any_step_ends_with_the_state_of_the_server(tmp_path, seal_type, step, kind, after):
+    """A signal also ends the call that is under way."""
+    run = InitRun(tmp_path, seal_type)
+
+    def fault(lost):
+        if kind == "signal":
+            run.stop.cancel("ended by SIGTERM")
+        raise RuntimeError(SECRET) if kind == "defect" else lost("call", "connection reset")
+
+    run.servers.fault, run.servers.fault_at, run.servers.fault_after = fault, step, after
+    result = run.end()
+    assert len(run.servers.calls) > step
+    assert_tells_the_truth(result, run)
+    assert run.servers.calls.count("initialize") == 1
+    if kind == "signal":
+        assert result.exit_code in (7, 9)
+
+
+def fail_second_reading(run, fault):
+    """The store works until the proposal is shown."""
+    run.store = FaultyStore(run.site.store)
+    faulty = FaultyStore(run.site.store, [fault])
+    run.on_proposal = lambda: setattr(run.store, "get", faulty.get)
+
+
+def test_a_store_that_fails_once_does_not_cost_the_server(run):
+    """The second reading is repeated, since the server has applied nothing."""
+    fault = Fault("get", StorageUnavailableError("read", "reset"), key=EARLIER, after=700)
+    fail_second_reading(run, fault)
+    assert (run.end().exit_code, run.first.loads) == (0, 2)
+
+
+def test_a_store_that_refuses_keeps_its_exit_code(run):
+    """The message adds the state of the server."""
+    fault = Fault("get", StorageDeniedError("read", "403"), key=EARLIER, after=700)
+    fail_second_reading(run, fault)
+    result = run.end()
+    assert (result.exit_code, run.first.data) == (5, "empty")
+    assert_tells_the_truth(result, run)
+
+
+def come_alive(node):
+    """Make it a member of a living cluster."""
+    node.data, node.state = "backup", NodeState.STANDBY
+
+
+def refuse_keys(_backup):
+    """As the check of wrong keys."""
+    raise KeysRefusedError("open the backup", "these keys do not open its root key")
+
+
+@pytest.mark.parametrize(
+    ("prepare", "reason"),
+    [
+        (lambda run: come_alive(run.servers.nodes[2]), "AlreadyInitialized"),
+        (lambda run: come_alive(run.former.nodes[0]), "AlreadyInitialized"),
+        (
+            lambda run: setattr(run, "on_proposal", lambda: come_alive(run.former.nodes[0])),
+            "AlreadyInitialized",
+        ),
+        (lambda run: setattr(run, "on_proposal", lambda: run.stop.cancel("ended by SIGINT")), "Interrupted"),
+        (lambda run: setattr(run, "check_keys", refuse_keys), "KeysRefused"),
+        (lambda run: setattr(run.servers, "seal_type", "awskms"), "OtherSeal"),
+        (lambda run: setattr(run.servers, "version", "2.3.0"), "SnapshotNewer"),
+        (lambda run: setattr(run.servers, "storage_type", "consul"), "StorageNotRaft"),
+        (
+            lambda run: [setattr(node, "state", NodeState.UNREACHABLE) for node in run.servers.nodes],
+            "NoLeader",
+        ),
+    ],
+)
+def test_what_can_be_checked_is_refused_before_the_first_call(run, prepare, reason):
+    """Also if a server comes alive while a person is asked."""
+    prepare(run)
+    result = run.end(former_addresses=("https://old:8200",))
+    assert (result.reason, result.tries, run.servers.calls, run.former.calls) == (reason, 0, [], [])
+    assert_tells_the_truth(result, run)
+
+
+def test_unseal_keys_are_refused_for_an_automatic_seal(tmp_path):
+    """They would be recovery keys, which must not be sent anywhere."""
+    run = InitRun(tmp_path, "static")
+    run.check_keys = lambda _backup: CheckedKeys(OLD_KEYS)
+    assert (run.end().exit_code, run.servers.calls) == (1, [])
+
+
+def test_a_server_that_sealed_itself_without_the_backup_is_no_success(run):
+    """Without unseal keys, only the throwaway keys tell the difference."""
+    run.check_keys, run.first.applies = None, False
+    result = run.end()
+    assert result.reason == "InitIncomplete"
+    assert_tells_the_truth(result, run)
+
+
+def test_a_load_balancer_gets_no_key(run):
+    """It only shows when one of its nodes is initialised."""
+    run.servers.balanced = True
+    result = run.end()
+    assert (result.reason, run.first.received_keys) == ("InitIncomplete", [])
+    assert "name each node by itself" in result.message
+
+
+def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
+    """The other one is unsealed all the same."""
+    _, stuck, other = run.servers.nodes
+    stuck.joins = False
+    result = run.end()
+    assert (result.reason, stuck.received_keys, other.state) == ("NodesNotJoined", [], NodeState.STANDBY)
+    assert "failed to get raft challenge" in result.message
+    assert_tells_the_truth(result, run)
+
+
+def test_an_address_without_a_server_is_left_out_with_a_warning(run):
+    """The first node that answers gets the backup."""
+    run.first.state = run.former.nodes[0].state = NodeState.UNREACHABLE
+    run.former.nodes[0].address = "https://old:8200"
+    result = run.end(former_addresses=("https://old:8200",))
+    assert (result.exit_code, result.restored_node.address) == (0, "https://node1:8200")
+    for address in ("https://node0:8200", "https://old:8200"):
+        assert any(warning.startswith(f"no server answers at {address}") for warning in result.warnings)
+    assert "let https://node0:8200 join" in result.next_step
+    assert "old:8200" not in result.next_step
+
+
+@pytest.mark.parametrize("document", ["", "restore-1"], ids=["command", "Job"])
+def test_without_keys_the_result_says_what_remains(run, document):
+    """The commands have the TLS settings of the run, unless those are paths inside a Job."""
+    run.check_keys = None
+    access = run.site.settings().bao
+    connection = replace(access.connection, ca_file="/etc/ssl/bao ca.crt", server_name="bao")
+    result = run.end(restore=document, bao=replace(access, connection=connection))
+    assert (result.exit_code, result.reason, result.awaiting_keys) == (0, "RestoreAwaitingKeys", True)
+    trust = "" if document else " '-ca-cert=/etc/ssl/bao ca.crt' -tls-server-name=bao"
+    assert f"`bao operator unseal -address=https://node0:8200{trust}`" in result.next_step
+    assert ("operator unseal" in result.message) == (not document)
+    body = encode_result(result)
+    assert len(body) <= LARGEST_RESULT
+    assert decode_result(body).restored_node == result.restored_node
+
+
+def test_both_families_of_a_host_are_one_node():
+    """An IPv6 address at which nothing listens is no missing node either."""
+    new, gone = NodeState.NOT_INITIALISED, NodeState.UNREACHABLE
+    answers = [
+        NodeStatus(address=address, ip=ip, state=state)
+        for address, ip, state in [
+            ("https://a", "10.0.0.1", new),
+            ("https://a", "10.0.0.2", gone),
+            ("https://a", "fd00::1", new),
+            ("https://b", "127.0.0.1", gone),
+            ("https://b", "::1", new),
+        ]
+    ]
+    assert sort_nodes(answers) == ((answers[0], answers[4]), (answers[1],))
