@@ -28,7 +28,7 @@ REASONS: dict[str, frozenset[str]] = {
     ),
     "formats with readers of their own: receipts, results, status, output": frozenset(
         {"Receipt", "Result", "CompletedRestore", "SuccessfulBackup", "VerifiedBackup"}
-        | {"DrillResult", "DrilledBackup"}
+        | {"DrillResult", "DrilledBackup", "CompletedInit"}
     ),
     "the public API keeps its names and types when the program's own change": frozenset(
         {"Keys", "KeySource"}
@@ -59,13 +59,18 @@ REASONS: dict[str, frozenset[str]] = {
     "conditions that others wrote, and ours": frozenset({"ConditionFact", "Condition"}),
     "two kinds of status, by the conventions of Kubernetes": frozenset({"PodStatus", "RestoreStatus"}),
     "what one address answered, and the node that it shows": frozenset({"HealthAnswer", "Node"}),
+    "a node that is not initialised has a version, too, and is no leader": frozenset(
+        {"Leader", "NodeStatus"}
+    ),
     "JSON has every field of a line, also those that are empty": frozenset({"_LineJson", "CheckLine"}),
-    "options as they were typed, and as they were understood": frozenset({"RestoreChoice", "BackupChoice"}),
+    "options as they were typed, and as they were understood": frozenset(
+        {"RestoreChoice", "BackupChoice", "RestoreSettings"}
+    ),
     "a restore that waits for a yes knows the backup that was proven for it": frozenset(
-        {"Proposal", "ProvenBackup"}
+        {"Proposal", "InitProposal", "ProvenBackup"}
     ),
     "what is said of the servers before a restore, after it, and by --find-out": frozenset(
-        {"Proposal", "CompletedRestore", "FindOutResult"}
+        {"Proposal", "InitProposal", "CompletedRestore", "CompletedInit", "FindOutResult"}
     ),
     "what a run was asked, and what it did: the same names with other types": frozenset(
         {"RunSettings", "Result"}
