@@ -216,8 +216,9 @@ def test_wrong_protocols(openbao: RaftCluster, client: Client, tmp_path: Path) -
         client.open(token="s.any").find_leader()
     with RaftCluster(tmp_path / "plain", program(OPENBAO), tls=False) as plain:
         client.addresses = (plain.addresses[0].replace("http", "https"),)
-        with pytest.raises(ServerAddressError, match="must begin with http://"):
+        with pytest.raises(ServerAddressError, match="must begin with http://") as caught:
             client.open(token="s.any").find_leader()
+        assert f'spec.connection with {{addresses: ["{plain.addresses[0]}"]}};' in caught.value.hint
     client.addresses, client.ca_file = tuple(openbao.addresses), ""
     with pytest.raises(ServerUntrustedError, match="caFile"):
         client.open(token="s.any").find_leader()

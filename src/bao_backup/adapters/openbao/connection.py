@@ -38,16 +38,16 @@ _CERTIFICATE_FAULTS = {
 _WRONG_NAME = {62, 64}
 _UNKNOWN_ISSUER = {18, 19, 20, 21}
 #: Permanent TLS failures, by OpenSSL's names of the reasons.
-_NO_TLS = "it does not speak TLS: the address must begin with http://, or TLS be switched on there"
+NO_TLS = "it does not speak TLS: the address must begin with http://, or TLS be switched on there"
 _NO_CERTIFICATE = (
     "it asks for a client certificate, and none is configured: "
     "name one (clientCertSecretRef, clientCertFile, or the variables BAO_CLIENT_CERT and BAO_CLIENT_KEY)"
 )
 _REFUSED_CERTIFICATE = "it refuses the client certificate"
 _TLS_FAULTS = {
-    "WRONG_VERSION_NUMBER": _NO_TLS,
-    "RECORD_LAYER_FAILURE": _NO_TLS,
-    "HTTP_REQUEST": _NO_TLS,
+    "WRONG_VERSION_NUMBER": NO_TLS,
+    "RECORD_LAYER_FAILURE": NO_TLS,
+    "HTTP_REQUEST": NO_TLS,
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": _NO_CERTIFICATE,
     "SSLV3_ALERT_BAD_CERTIFICATE": _REFUSED_CERTIFICATE,
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": f"{_REFUSED_CERTIFICATE}: it has expired",

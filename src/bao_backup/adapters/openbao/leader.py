@@ -14,13 +14,13 @@ from functools import partial
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS
-from bao_backup.adapters.openbao.connection import ServerAddress
+from bao_backup.adapters.openbao.connection import NO_TLS, ServerAddress
 from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
 from bao_backup.adapters.openbao.proxy import proxy_for
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
-from bao_backup.core.server.connection import Endpoint, parse_address
+from bao_backup.core.server.connection import Endpoint, parse_address, plain_http_hint
 from bao_backup.core.server.no_leader import LOST_QUORUM, suggest_cause
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
@@ -129,6 +129,9 @@ def _judge(answers: Sequence[HealthAnswer], endpoints: Sequence[Endpoint]) -> Le
             f" {LOST_QUORUM}"
         )
         return ServerAddressError(_DOING, f"{why}: the leader is {leader}", hint=hint)
+    if answers and all(answer.description == NO_TLS for answer in answers):
+        addresses = ", ".join(endpoint.address for endpoint in endpoints)
+        return ServerAddressError(_DOING, f"{addresses}: {NO_TLS}", hint=plain_http_hint(endpoints))
     if answers and all(answer.lasting for answer in answers):
         return ServerAddressError(_DOING, why)
     standbys = [answer for answer in answers if answer.state is NodeState.STANDBY]

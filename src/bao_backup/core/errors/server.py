@@ -47,7 +47,9 @@ class ServerAddressError(LeaderError):
     """An address is wrong: unknown name, wrong protocol, or only standbys."""
 
     reason = "WrongAddress"
-    default_hint = "correct spec.connection.addresses; without a document BAO_ADDR, --address or --to"
+    default_hint = (
+        "correct addresses or service in spec.connection; without a document BAO_ADDR, --address or --to"
+    )
 
 
 class ServerUntrustedError(LeaderError):

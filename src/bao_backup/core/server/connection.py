@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable
 from functools import lru_cache
@@ -71,6 +72,18 @@ def warnings_about(addresses: Iterable[str], *, allow_insecure: bool) -> tuple[s
     """Warn of servers that are asked over plain HTTP. What is not allowed is an error, not a warning."""
     exposed = allow_insecure and any(is_exposed(address) for address in addresses)
     return (IN_CLEAR,) if exposed else ()
+
+
+def plain_http_hint(endpoints: Iterable[Endpoint]) -> str:
+    """How to reach these servers without TLS. It gives all of `connection`: a `service` is always https."""
+    addresses = [f"http://{endpoint.authority}{endpoint.prefix}" for endpoint in endpoints]
+    exposed = any(is_exposed(address) for address in addresses)
+    connection = f"{{addresses: {json.dumps(addresses)}{', allowInsecure: true' if exposed else ''}}}"
+    risk = ", which shows the token to everybody on the way" if exposed else ""
+    return (
+        f"to use plain HTTP{risk}, replace all of spec.connection with {connection}; without a document,"
+        f" give http:// in BAO_ADDR, --address or --to{', and --allow-insecure' if exposed else ''}"
+    )
 
 
 @lru_cache(maxsize=128)
