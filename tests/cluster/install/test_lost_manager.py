@@ -57,7 +57,9 @@ def test_the_printed_command_restores_a_lost_role(installed):
     (failed,) = [line for line in lines if (line["name"], line["state"]) == ("manager", "Failed")]
     cure = re.search("helm upgrade .*", failed["remedy"])[0]
     assert cure.startswith(f"helm upgrade bao-backup deploy/chart --namespace {NAMESPACE} --reuse-values")
-    assert cure in ask(plane.kubeconfig, "status").err
+    status = ask(plane.kubeconfig, "status")
+    assert cure in status.err
+    assert re.search(f"{TEAM}/bao +Unknown .* has no Role", status.out)
     restore = ask(plane.kubeconfig, "restore", *cluster, "--latest", "--yes")
     assert (restore.code, cure in restore.err) == (1, True), restore.err
     assert plane.request("GET", RESTORES.format(TEAM)).json()["items"] == []

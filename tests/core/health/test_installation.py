@@ -37,6 +37,11 @@ CASES = {
     ),
     "ready pods that do not renew": (Installation([lease(DAY)], [READY]), "ManagerDown"),
     "uninstalled": (Installation(uninstalled="system/m"), "ManagerDown"),
+    "uninstalled a second ago": (
+        Installation([lease(SECOND)], uninstalled="system/bao-backup"),
+        "ManagerDown",
+    ),
+    "replaced by another manager": (Installation([lease(SECOND)], uninstalled="system/m"), "good"),
     "scaled to zero": (Installation([], [ALONE._replace(replicas=0, ready_replicas=0)]), "ManagerDown"),
     "crashing": (
         Installation([], [ALONE._replace(ready_replicas=0, unavailable_since=MIDNIGHT - HOUR)]),

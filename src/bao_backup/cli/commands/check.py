@@ -52,8 +52,9 @@ Examples:
   bao-backup check --kubernetes
 With --target, the server is BAO_ADDR (or VAULT_ADDR), if there is one.
 Without --config and --target, the variables of a Kubernetes Job configure it.
-With --kubernetes, it only reads: CRDs, foreign admission policies, and what
-is wrong or ignored in each document. It tests no server and no store.
+With --kubernetes, it only reads: CRDs, foreign admission policies, whether a
+manager runs and has its Role, and what is wrong or ignored in each document.
+It tests no server and no store.
 The exit code is that of the first failed line, or 0.
 """
 

@@ -16,6 +16,7 @@ from bao_backup.core.health.manager import ROLE_REMEDY, SeenLease, lease_finding
 STARTUP_GRACE = timedelta(minutes=2)
 #: The reason of the finding about a manager that the API server denies its work.
 ROLE_MISSING = "RoleMissing"
+_EVERYWHERE = "all namespaces"
 
 
 class SeenDeployment(NamedTuple):
@@ -109,7 +110,7 @@ def _missing_roles(seen: Installation, now: datetime, helm_options: Sequence[str
     """
     for deployment in seen.deployments:
         denied = [
-            namespace or "all namespaces"
+            namespace or _EVERYWHERE
             for namespace, permitted in deployment.permitted.items()
             if not permitted and not any(other.is_permitted(namespace) for other in seen.deployments)
         ]
@@ -124,6 +125,11 @@ def _missing_roles(seen: Installation, now: datetime, helm_options: Sequence[str
                 reason=ROLE_MISSING,
                 causes=denied,
             )
+
+
+def lacks_role(finding: Finding, namespace: str) -> bool:
+    """Whether the finding says that the manager has no Role in this namespace."""
+    return finding.reason == ROLE_MISSING and not {namespace, _EVERYWHERE}.isdisjoint(finding.causes)
 
 
 def _reapply(deployment: SeenDeployment, helm_options: Sequence[str]) -> str:
@@ -179,7 +185,10 @@ def _why_unchecked(seen: Installation, cluster: ClusterHealth, now: datetime) ->
 
 
 def _manager_runs(seen: Installation, cluster: ClusterHealth, now: datetime) -> bool:
-    return any(lease.covers(cluster) and now <= lease.abandoned_at for lease in seen.leases) or any(
+    # The Lease of an uninstalled release still looks held for some seconds. The chart names it in two ways.
+    left_behind = {seen.uninstalled, f"{seen.uninstalled}-bao-backup"}
+    leases = (lease for lease in seen.leases if lease.name not in left_behind)
+    return any(lease.covers(cluster) and now <= lease.abandoned_at for lease in leases) or any(
         deployment.manages(cluster.namespace) and deployment.ready_replicas and not deployment.uses_lease
         for deployment in seen.deployments
     )

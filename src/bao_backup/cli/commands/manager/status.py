@@ -22,6 +22,7 @@ from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
+from bao_backup.core.health.installation import lacks_role
 from bao_backup.core.health.state import TargetState, state_of, targets_of
 from bao_backup.core.reconcile.backup.pending_pods import pending_pods
 from bao_backup.core.reconcile.restore.warnings import warnings_of
@@ -271,10 +272,14 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
     state = state_of(status, findings, fleet.findings)
     if row.state is ClusterState.LEAVING and state != "Running":
         state = "Removed"
+    unmanaged = any(lacks_role(finding, row.namespace) for finding in fleet.findings)
+    if unmanaged:
+        state = "Unknown"
     activity = {
         "Running": status.attempt.name if status.attempt else "",
         "Blocked": f"{status.waiting.reason}: {status.waiting.message}" if status.waiting else "",
         "Removed": "its document was removed",
+        "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
         "Waiting": "for the first slot; `list` also shows backups made by hand",
     }.get(state, "")
     why = [f"{each.code}: {each.message}" for each in findings]
