@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 from tests.cli.world import finish, plain_environment, start
-from tests.managers.serving import TIMEOUT
+from tests.harness.receivers import Hook
+from tests.managers.serving import TIMEOUT, ask, serving
 from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -109,3 +110,26 @@ def test_a_restore_refuses_while_a_backup_is_under_way(site: Site) -> None:
         assert dict(site.server.cluster.secrets["x"].data) == {"data": "new"}
         assert (row := site.row()) is not None
         assert row.lock is None
+
+
+def test_the_warnings_of_a_restore_reach_status_events_and_receivers(site: Site) -> None:
+    """The same warning of a second restore is told again."""
+    with Hook() as hook:
+        (site.secrets / "bao-backup-notify").mkdir()
+        (site.secrets / "bao-backup-notify" / "hook").write_text(hook.address)
+        with serving(site):
+            site.until("the cluster to be known", site.row)
+            site.ask()
+            site.until("the backup", lambda: site.status().successful_backups == 1)
+            for count in (1, 2):
+                site.server.cluster.id = f"another-{count}"
+                answer = finish(restore(site))
+                assert answer.code == 0, answer.err
+                (run,) = (run for run in site.status().run_warnings if run.work.startswith("restore of "))
+                assert run.warnings[0].startswith("it is of another cluster")
+                site.until(
+                    "the notification",
+                    lambda count=count: [code for _, code, _ in hook.told()].count("RunWarning") == count,
+                    seconds=90,
+                )
+            assert "it is of another cluster" in ask(site, "status", "--events", "20").stdout

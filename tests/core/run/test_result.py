@@ -107,7 +107,8 @@ def test_long_texts_are_cut_and_lists_shortened() -> None:
     assert read.message.endswith("…")
     assert len(read.message) > 900
     assert read.warnings[0].startswith("warning 0 www")
-    assert read.warnings[-1] == "and 6 more"
+    assert read.warnings[-1] == f"and {10 - len(read.warnings)} more"
+    assert 3500 - 303 < len(encode_result(result)) <= 3500, "no further warning would fit"
     assert read.key == KEY
 
 

@@ -93,6 +93,7 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     location: str = ""
     stored: int = 0
     #: For a backup from cron: the fallback target that has it, and the targets that failed.
+    #: For a restore: the fallback target that has the safety backup.
     target: str = ""
     failed_targets: tuple[TargetFailure, ...] = ()
     #: For a restore: the key of the safety backup.

@@ -161,9 +161,20 @@ def encode_result(result: Result) -> bytes:
     for room in (whole, *_ROOMS):
         body = msgspec.json.encode(_shortened(result, room))
         if len(body) <= LARGEST_RESULT:
-            return body
+            return _with_more_warnings(result, room) or body
     # Two keys of maximum length: keep the safety key, since the document has the other one.
     return msgspec.json.encode(_shortened(replace(result, key=""), _ROOMS[-1]))
+
+
+def _with_more_warnings(result: Result, room: _Room) -> bytes:
+    """The result with as many further warnings as fit: no manager reads the log. Empty if none fits."""
+    fitting = b""
+    for more in range(1, len(result.warnings) - room.lines + 1 if room.lines else 0):
+        body = msgspec.json.encode(_shortened(result, room, more))
+        if len(body) > LARGEST_RESULT:
+            break
+        fitting = body
+    return fitting
 
 
 def decode_result(body: bytes) -> Result | None:
@@ -190,7 +201,7 @@ def _printable(value: T) -> T:
     return cast("T", changed)
 
 
-def _shortened(result: Result, room: _Room) -> Result:
+def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
     retention = result.retention
     if retention is not None:
         dropped, failed = _few(retention.dropped, room), _few(retention.failed, room)
@@ -201,7 +212,7 @@ def _shortened(result: Result, room: _Room) -> Result:
             more_dropped=retention.dropped_count - len(dropped),
             more_failed=retention.failed_count - len(failed),
         )
-    warnings = _few(result.warnings, room)
+    warnings = _few(result.warnings, room._replace(lines=room.lines + more_warnings))
     missing = len(result.warnings) - len(warnings)
     return replace(
         result,

@@ -128,10 +128,11 @@ class InitFlow:
         backup = self._source.prove()
         reading_seconds = self._context.clock.monotonic() - begun
         self.key, contents = backup.stored.key, backup.contents
+        self.warnings = (*self._lookup_warnings, *backup.warnings)  # a failed check keeps them
         seal = seal_of_backup(contents.inventory, keys_given=self._check_keys is not None)
         given, former = self._wait_for_new_server()
         nodes, absent = sort_nodes(given)
-        warnings = [*self._lookup_warnings, *backup.warnings]
+        warnings = list(self.warnings)
         for node in nodes:
             check_node(node, contents.inventory, seal)
             warnings += self._compare_versions(backup, node)

@@ -119,7 +119,8 @@ class RestoreFlow:
     @property
     def warnings(self) -> tuple[str, ...]:
         """The warnings so far."""
-        return tuple(dict.fromkeys((*self._lookup_warnings, *self._warnings, *self._safety.warnings)))
+        of_backup = (*self._lookup_warnings, *self._source.warnings)
+        return tuple(dict.fromkeys((*of_backup, *self._warnings, *self._safety.warnings)))
 
     @property
     def safety_key(self) -> str:

@@ -1,0 +1,61 @@
+"""What the result of a Job tells the manager: hints with fields, all warnings, the safety backup's target."""
+
+import json
+import shutil
+
+import pytest
+from msgspec.structs import replace
+from tests.cli.commands.restore.test_command import job
+
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.restore.settings import BackupChoice, OtherSource, to_environment
+
+
+@pytest.fixture
+def run_job(site, monkeypatch, tmp_path):
+    """Runs a Job with changed settings, and returns its result and its log."""
+
+    def run(**changes):
+        for name, value in to_environment(replace(job(site), **changes)).items():
+            monkeypatch.setenv(name, value)
+        file = tmp_path / "termination-log"
+        answer = site.command("restore", "--result", str(file), config=None)
+        return json.loads(file.read_text()), answer.err
+
+    return run
+
+
+@pytest.fixture
+def with_dead_primary(site):
+    """The settings of a Job whose fallback `far` has the backup, and whose primary target cannot be read."""
+    settings, world = job(site), site.world
+    shutil.move(world.target, world.folder / "far")
+    world.target.write_text("no folder")
+    far = replace(settings.source, target=parse_target_url((world.folder / "far").as_uri()))
+    return {"other_sources": (OtherSource(name="far", location=far, fallback=True),), "unattended": True}
+
+
+def test_a_failed_lookup_names_fields_and_keeps_its_warnings(run_job, with_dead_primary):
+    """Neither the result nor the log names an option."""
+    result, log = run_job(**with_dead_primary, choice=BackupChoice(latest=True))
+    assert "name a target with spec.source.targetName" in result["message"]
+    assert ("--target" in result["message"], "--target" in log) == (False, False)
+    assert any("primary" in warning for warning in result["warnings"])
+
+
+def test_the_fallback_that_takes_the_safety_backup_is_named(site, run_job, with_dead_primary):
+    """The manager knows only the target that the document asked for."""
+    result, _ = run_job(**with_dead_primary)
+    assert (result["outcome"], result["target"]) == ("Succeeded", "far")
+    assert (site.world.folder / "far" / result["safetyKey"]).is_file()
+
+
+def test_a_failure_after_the_choice_keeps_the_warnings_about_the_backup(site, run_job):
+    """The newest backup was passed over, and then the older one is not the expected one."""
+    newer = site.command("backup", "-o", "json").json["key"]
+    (site.world.target / f"{newer}.json").write_text("{")
+    result, _ = run_job(choice=BackupChoice(latest=True, version="0.0.1"))
+    assert result["reason"] == "BackupUnexpected"
+    assert [warning.endswith(f"spec.source.key {newer} restores it") for warning in result["warnings"]] == [
+        True
+    ]
