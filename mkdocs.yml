@@ -37,6 +37,8 @@ nav:
   - Home: README.md
   - All pages: docs/README.md
   - "Emergency: the cluster is gone": docs/how-to/disaster-recovery.md
+  - "Emergency: most servers are gone": docs/how-to/lost-quorum.md
+  - "Emergency: much data is wrong": docs/how-to/roll-back.md
   - "Emergency: a secret is lost": docs/how-to/opening-a-backup.md
   - Start:
       - The first backup: docs/start/first-backup.md

@@ -62,17 +62,10 @@ SESSIONS = {
         (
             Stage.new_server,
             Command(
-                f"bao-backup restore {TARGET} --latest --force \\\n"
-                "  --to https://new-0.example:8200 --ca-file ca.crt --token-file token",
+                f"bao-backup restore {TARGET} --latest --init \\\n"
+                "  --to https://new-0.example:8200 --ca-file ca.crt --unseal-keys keys",
                 answers={"to go on": "default/openbao"},
-                exit_code=4,
             ),
-            Stage.restart,
-            Command(
-                "# the server was started again; now the unseal keys from the time of the backup open it"
-            ),
-            Command('bao operator unseal "$(cat keys)" | grep Sealed'),
-            Stage.lead,
             Command("bao login -no-print - < old-token"),
             Command("bao kv get secret/app/db"),
         ),

@@ -54,17 +54,22 @@ class Stage:
             str(self.work): "/etc/bao-backup",
         }
         self.cluster = self._start("vault-0")
+        self._root_token = self.cluster.root_token
         for number in range(40):
             self.cluster.write_secret(f"app/service-{number}", {"key": os.urandom(300).hex()})
         self.cluster.write_secret("app/db", SECRET)
         (self.work / "keys").write_text(self.cluster.unseal_key)
         self._describe()
 
-    def _start(self, name: str) -> RaftCluster:
+    def _start(self, name: str, *, initialize: bool = True) -> RaftCluster:
         cluster = RaftCluster(self._folder / name, self._program)
         self._ends.callback(cluster.stop)
-        cluster.start()
+        if initialize:
+            cluster.start()
+        else:
+            cluster.nodes[0].start()
         self._names[cluster.addresses[0]] = f"https://{name}.example:8200"
+        self._names[cluster.nodes[0].place.cluster_url.removeprefix("https://")] = f"{name}.example:8201"
         shutil.copyfile(str(cluster.ca_file), self.work / "ca.crt")
         (self.work / "token").write_text(cluster.root_token)
         self.environment |= {
@@ -116,7 +121,7 @@ class Stage:
         """The text without names of this machine; raises SystemExit if one is left."""
         for ours, theirs in self._names.items():
             text = text.replace(ours, theirs)
-        private = (str(self._folder), str(Path.home()), socket.gethostname(), self.cluster.root_token)
+        private = (str(self._folder), str(Path.home()), socket.gethostname(), self._root_token)
         if re.search("|".join(map(re.escape, (*private, "127.0.0.1"))), text):
             raise SystemExit(f"this is of this machine alone, and would be in a picture: {text}")
         return text
@@ -127,18 +132,8 @@ class Stage:
         """The old server is gone; there is a new, empty one."""
         self.cluster.stop()
         (self.work / "token").rename(self.work / "old-token")
-        self.cluster = self._start("new-0")
+        self.cluster = self._start("new-0", initialize=False)
         del self.environment["BAO_TOKEN"]
-
-    def restart(self) -> None:
-        """Start the server again, as its service does."""
-        (node,) = self.cluster.nodes
-        self.cluster.kill(node)
-        node.start()
-
-    def lead(self) -> None:
-        """Wait until the server that was unsealed leads."""
-        self.cluster.wait_for_leader()
 
     def manager(self) -> None:
         """Start the manager, and let it fail at the cluster whose servers are gone."""

@@ -14,7 +14,7 @@ from tests.harness.node.node import Node
 from tests.harness.openbao.server_program import OPENBAO, program
 from tests.harness.page import Terminal
 from tests.harness.process import wait_until
-from tests.servers.restore.disaster_person import KEY_ASKED
+from tests.servers.restore.disaster_pages import KEY_ASKED
 
 from bao_backup.core.restore.standbys import restart_steps
 from bao_backup.core.server.nodes import StaleStandbys, Standby

@@ -1,76 +1,82 @@
-"""A person who pastes the blocks of docs/how-to/disaster-recovery.md, one after the other."""
+"""A person who pastes the blocks of the pages on disasters, and follows what the commands print."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.harness.page import Block, blocks_of, not_printed, with_values
-from tests.servers.program import Site
-from tests.servers.restore.disaster_site import Machine
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.node import RaftNode
+from tests.harness.page import not_printed, with_values
+from tests.harness.storage.minio import ROOT
+from tests.servers.program import NOWHERE
+from tests.servers.restore.disaster_pages import FILL_IN, blocks_below
+from tests.servers.restore.disaster_site import KNOWN, NAME, OldCluster
+from tests.servers.restore.services import Console
 
-DOCS = Path(__file__).parents[3] / "docs"
-PAGE = (DOCS / "how-to/disaster-recovery.md").read_text(encoding="utf-8")
-BLOCKS = blocks_of(PAGE)
-FILL_IN = "1. Fill this in"
-SURVIVOR = "Most servers are gone"
-RESTORE_ASKED = "to go on (anything else ends it):"
-TOKEN_ASKED = "Token (will be hidden): "
-KEY_ASKED = "Key (will be hidden): "
-#: Blocks whose commands do not all end with 0, and how these end: the page says so.
-FAILING = {("6. Restore", 1): "4:bao-backup"}  # RestoreSealed
+CLUSTER = f"default/{NAME}"
+CONFIRMATION = ("to go on (anything else ends it):", CLUSTER)
+
+Answer = tuple[str, str]
 
 
 class Person:
-    """Pastes the page's blocks, and remembers which."""
+    """Has a shell in which only the old cluster's product is installed, and knows its keys."""
 
-    def __init__(self, site: Site) -> None:
-        self._site = site
-        self.pasted: set[tuple[str, int]] = set()
+    def __init__(self, folder: Path, old: OldCluster, cluster: RaftCluster) -> None:
+        self.old, self.cluster = old, cluster
+        self.console = Console(folder, cluster)
+        #: The working directory of the shell.
+        self.folder = folder / "pasted"
+        if not cluster.program.is_openbao:
+            (folder / "bin/bao").replace(folder / "bin/vault")
+        self.run(f"export AWS_METADATA_ENDPOINT={NOWHERE} AWS_EC2_METADATA_SERVICE_ENDPOINT={NOWHERE}")
+        self.run(f"export STATE_DIRECTORY={folder / 'state'}")
 
-    def fill_in(self, machine: Machine, **values: str) -> None:
-        """The blocks of the first step, with this machine's values."""
-        first, *others = blocks_below(FILL_IN)
-        self._paste(machine, first, with_values(first.text, machine.values | values), prints=first.prints)
-        for block in others:
-            self._paste(machine, block, block.text, prints=block.prints)
+    @property
+    def keys(self) -> list[Answer]:
+        """The answers when bao-backup asks for the keys."""
+        return [(f"Unseal key {number}", key) for number, key in enumerate(self.old.keys, 1)]
 
-    def paste(
-        self, machine: Machine, heading: str, number: int, *answers: tuple[str, str], prints: str = ""
-    ) -> str:
-        """One block; it prints what the page says, and `prints`; returns its output."""
-        block = blocks_below(heading)[number - 1]
-        failing = FAILING.get(block.name, "")
-        expected = f"{block.prints}\n{prints}"
-        return self._paste(machine, block, block.text, answers, prints=expected, failing=failing)
-
-    def paste_changed(
-        self, machine: Machine, block: Block, text: str, *answers: tuple[str, str], prints: str = ""
-    ) -> str:
-        """The block as the page tells to change it: all of it succeeds, and prints `prints`."""
-        assert text != block.text, f"nothing is changed in {block.name}"
-        return self._paste(machine, block, text, answers, prints=prints)
-
-    def _paste(
-        self,
-        machine: Machine,
-        block: Block,
-        text: str,
-        answers: Sequence[tuple[str, str]] = (),
-        *,
-        prints: str = "",
-        failing: str = "",
-    ) -> str:
-        self.pasted.add(block.name)
-        done = machine.terminal.paste(text, answers)
-        self._site.witness.saw(f"the terminal at {block.name}", done.printed)
-        assert done.failed == failing, done.printed
-        assert not_printed(prints, done.printed) == [], done.printed
+    def run(self, text: str, answers: Sequence[Answer] = (), *, failed: str = "") -> str:
+        """Run commands and return their output. `failed` is as in `Pasted`."""
+        done = self.console.terminal.paste(text, answers, seconds=180)
+        self.old.site.witness.saw(f"the terminal at {text}", done.printed)
+        assert done.failed == failed, done.printed
         return done.printed
 
+    def paste(self, heading: str, number: int = 1, answers: Sequence[Answer] = (), **values: str) -> str:
+        """Paste a block with these values filled in. It must succeed, and print what the page shows."""
+        block = blocks_below(heading)[number - 1]
+        printed = self.run(with_values(block.text, values), answers)
+        assert not_printed(block.prints, printed) == [], printed
+        return printed
 
-def blocks_below(heading: str) -> list[Block]:
-    """The blocks of commands below a heading, in order."""
-    found = [block for block in BLOCKS if block.heading == heading]
-    assert found, f"the page has no commands below {heading!r}"
-    return found
+    def fill_in(self, **values: str) -> None:
+        """Step 1, by default for the three servers."""
+        old, (first, second, third) = self.old, self.cluster.addresses
+        defaults = {
+            "TARGET": f"s3://{old.place.bucket}?endpoint={old.place.minio.url}&pathStyle=true",
+            "AWS_ACCESS_KEY_ID": ROOT.access_key,
+            "AWS_SECRET_ACCESS_KEY": ROOT.secret_key,
+            "BAO_BACKUP_IDENTITY": str(old.owner.identity) if old.owner else "",
+            "CLUSTER": CLUSTER,
+            "FIRST": first,
+            "SECOND": second,
+            "THIRD": third,
+            "CA": str(self.cluster.ca_file),
+            "KNOWN": KNOWN,
+            "DOCUMENT": str(old.document),
+        }
+        self.paste(FILL_IN, **defaults | values)
+
+    def nodes_in(self, text: str) -> list[RaftNode]:
+        """The nodes whose addresses the text names, in its order."""
+        by_address = {node.url: node for node in self.cluster.nodes}
+        return [by_address[address] for address in dict.fromkeys(re.findall(r"https://[\d.]+:\d+", text))]
+
+
+def next_steps(printed: str) -> list[str]:
+    """The advice that a command printed."""
+    return re.findall(r"^next: (.*)$", printed, re.MULTILINE)

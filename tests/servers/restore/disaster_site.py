@@ -1,30 +1,34 @@
-"""A cluster that was backed up into a bucket and destroyed; and machines for a new one."""
+"""A cluster that was backed up into a bucket and destroyed, and the empty servers that replace it."""
 
 from __future__ import annotations
 
-import os
 import shutil
-import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import yaml
 from tests.harness.age import person
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.page import Terminal
-from tests.harness.ports import free_ports
+from tests.harness.openbao.node import RaftNode
 from tests.harness.process import wait_until
-from tests.harness.storage.minio import ROOT
 from tests.servers.places import BucketPlace
-from tests.servers.program import NOWHERE, Site
+from tests.servers.program import Site
 
 NAME = "vault"
 SHARES, THRESHOLD = 3, 2
 KNOWN = "secret/known"
 OLD, BAD = {"whose": "of-before-the-disaster"}, {"whose": "changed-by-mistake"}
+
+
+def configure(cluster: RaftCluster, blocks: str) -> None:
+    """Add blocks to the configuration of each node."""
+    for node in cluster.nodes:
+        with (node.folder / "server.hcl").open("a") as configuration:
+            configuration.write(f"{blocks}\n")
 
 
 @contextmanager
@@ -34,9 +38,7 @@ def audited(cluster: RaftCluster, folder: Path) -> Iterator[str]:
     log = folder / "audit.log"
     block = f'audit "file" "main" {{\n  options {{\n    file_path = "{log}"\n  }}\n}}'
     block = block if cluster.program.is_openbao else ""
-    for node in cluster.nodes:
-        with (node.folder / "server.hcl").open("a") as configuration:
-            configuration.write(f"{block}\n")
+    configure(cluster, block)
     with cluster:
         if not block:
             cluster.ask("PUT", "sys/audit/main", {"type": "file", "options": {"file_path": str(log)}})
@@ -62,13 +64,12 @@ class OldCluster:
         off_site: bool = False,
     ) -> None:
         self.owner = person(folder / "identity.txt") if off_site else None
-        self.site, self.place = site, place
+        self.site, self.place, self.binary = site, place, binary
         self.document = site.documents / f"{NAME}.yaml"
         self.audit_folder = folder / "audit"
         cluster = RaftCluster(folder / "old", binary, seal=seal)
         with audited(cluster, self.audit_folder) as audit:
-            #: What a new server's configuration must bring along.
-            self.blocks = f"{seal}\n{audit}\n"
+            self.audit_block = audit
             cluster.write_secret("known", OLD)
             fill(cluster)
             self.keys = [cluster.unseal_key] if seal else _rekey(cluster)[:THRESHOLD]
@@ -86,10 +87,10 @@ class OldCluster:
             self.key: str = ended.result["key"] + ".age" * off_site
         shutil.rmtree(folder / "old")
 
-    def correct_document(self, address: str, ca_file: Path) -> None:
-        """The changes that a person makes if the server has another address and another CA."""
+    def correct_document(self, cluster: RaftCluster) -> None:
+        """The changes that a person makes for servers with other addresses and another CA."""
         document = yaml.safe_load(self.document.read_text(encoding="utf-8"))
-        document["spec"]["connection"] = {"addresses": [address], "caFile": str(ca_file)}
+        document["spec"]["connection"] = {"addresses": cluster.addresses, "caFile": str(cluster.ca_file)}
         for left in document["spec"]["backup"].pop("secondaryTargets", ()):
             document["spec"]["backup"]["target"] = left["target"]
         self.document.write_text(yaml.safe_dump(document), encoding="utf-8")
@@ -117,64 +118,36 @@ def _rekey(cluster: RaftCluster) -> list[str]:
     return keys
 
 
-class Machine:
-    """One machine: a person's bash on it, and the values that this person fills in."""
+@contextmanager
+def empty_servers(folder: Path, old: OldCluster, seal: str = "") -> Iterator[RaftCluster]:
+    """Three running nodes with TLS, `retry_join` and the old audit block. None is initialised."""
+    cluster = RaftCluster(folder, old.binary, count=3, seal=seal, without_token=True, raft_multiplier=3)
+    configure(cluster, old.audit_block)
+    cluster.root_token = old.token
+    try:
+        for node in cluster.nodes:
+            node.start()
+        yield cluster
+    finally:
+        cluster.rest()
 
-    def __init__(self, folder: Path, binary: Path, old: OldCluster, *, first: Machine | None = None) -> None:
-        self.folder = folder
-        self.work = folder / "work"
-        # The page gives it the name `bao`, which it uses everywhere.
-        (folder / "bin").mkdir(parents=True)
-        (folder / "bin" / "vault").symlink_to(binary)
-        port, cluster_port = free_ports(2)
-        self.address = f"https://127.0.0.1:{port}"
-        minio = old.place.minio
-        self.values = {
-            "TARGET": f"s3://{old.place.bucket}?endpoint={minio.url}&pathStyle=true",
-            "AWS_ACCESS_KEY_ID": ROOT.access_key,
-            "AWS_SECRET_ACCESS_KEY": ROOT.secret_key,
-            "BAO_BACKUP_IDENTITY": str(old.owner.identity) if old.owner else "",
-            "CLUSTER": f"default/{NAME}",
-            "KNOWN": KNOWN,
-            "HOST": "127.0.0.1",
-            "NODE": folder.name,
-            "LISTEN": "127.0.0.1",
-            "PORT": str(port),
-            "CLUSTER_PORT": str(cluster_port),
-            "FIRST": (first or self).address,
-            "NAMES": "IP:127.0.0.1",
-            "DATA": str(folder / "data"),
-            "WORK": str(self.work),
-            "DOCUMENT": str(old.document),
-        }
-        program = Path(sys.executable).parent
-        self.terminal = Terminal(
-            folder / "pasted",
-            {
-                "PATH": f"{folder / 'bin'}:{program}:{os.environ['PATH']}",
-                "HOME": str(folder),
-                "LANG": "C.UTF-8",
-                "TERM": "dumb",
-                "NO_COLOR": "1",
-                "AWS_METADATA_ENDPOINT": NOWHERE,
-                "AWS_EC2_METADATA_SERVICE_ENDPOINT": NOWHERE,
-            },
-        )
 
-    def until_it_serves(self, what: str, value: str) -> None:
-        """Wait until the known secret has this value."""
-        asked = f"bao kv get {KNOWN}"
-        wait_until(what, lambda: value in self.terminal.paste(asked).printed, seconds=60, every=1)
+def wait_for_old_data(cluster: RaftCluster) -> None:
+    """Wait until each node has applied a new write, and returns the old secret to the old token.
 
-    def bring_along(self, blocks: str) -> None:
-        """Add blocks of the old configuration to the new one."""
-        with (self.work / "server.hcl").open("a") as configuration:
-            configuration.write(blocks)
+    A node that is cut off from the leader looks healthy and may still have the secret, but gets no write.
+    """
+    cluster.wait_for_leader(60)
+    cluster.write_secret("since", {"written": "after the recovery"})
+    index = cluster.leader().applied_index()
 
-    def copy_from(self, other: Machine, names: Sequence[str]) -> None:
-        """Files that a person copies here from another machine."""
-        for name in names:
-            shutil.copy(other.work / name, self.work / name)
+    def serves(node: RaftNode) -> bool:
+        if not node.unsealed or node.applied_index() < index:
+            return False
+        return node.request("GET", KNOWN, token=cluster.root_token).json().get("data") == OLD
+
+    for node in cluster.nodes:
+        wait_until(f"the old data on {node.name}", partial(serves, node), seconds=60, log=node.process.log)
 
 
 def a_second_later() -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import RaftNode
 from tests.harness.page import Terminal
-from tests.servers.restore.disaster_person import KEY_ASKED
+from tests.servers.restore.disaster_pages import KEY_ASKED
 
 _SYSTEMCTL = """#!/bin/sh
 echo "$1 $BAO_ADDR" > "{folder}/orders" && read -r answer < "{folder}/answers" && [ "$answer" = done ]

@@ -1,242 +1,344 @@
-"""docs/how-to/disaster-recovery.md, pasted block by block as by a person without other knowledge.
+"""The disaster page for machines, pasted on three empty nodes with TLS by a person without other knowledge.
 
-Every block of commands runs here, in `test_standbys`, or in `cluster/commands/test_disaster_document`.
+The page about rolling back is pasted into the cluster that results. `test_standbys` pastes the page about
+a lost quorum, and `cluster/commands/test_disaster_document` the part about Kubernetes.
 """
 
 from __future__ import annotations
 
 import re
 import shutil
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.node import SEALED
+from tests.harness.openbao.seals import TRANSIT_KEY, static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import Block, blocks_of, not_printed
+from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 from tests.servers.places import BucketPlace
 from tests.servers.program import Site
-from tests.servers.restore.disaster_person import (
+from tests.servers.restore.disaster_pages import (
     BLOCKS,
-    DOCS,
+    FILL_IN,
+    FOR_MACHINES,
     KEY_ASKED,
     PAGE,
-    RESTORE_ASKED,
+    ROLL_BACK_PAGE,
     SURVIVOR,
+    SURVIVOR_PAGE,
     TOKEN_ASKED,
-    Person,
     blocks_below,
 )
-from tests.servers.restore.disaster_site import BAD, OLD, Machine, OldCluster, a_second_later
+from tests.servers.restore.disaster_person import CLUSTER, CONFIRMATION, Person, next_steps
+from tests.servers.restore.disaster_site import (
+    BAD,
+    KNOWN,
+    OLD,
+    OldCluster,
+    a_second_later,
+    empty_servers,
+    wait_for_old_data,
+)
 
-#: Run on a real API server by `cluster/commands/test_disaster_document`.
-ON_KUBERNETES = "On Kubernetes"
-UNSEAL = "7. Start it again, and unseal it with the old keys"
+CHOOSE, RESTORE, LOOK, BACK_UP = (
+    "2. Choose the backup",
+    "3. Restore",
+    "4. Log in, and look",
+    "5. Back up again",
+)
+AUTOMATIC, NO_CONFIGURATION, NO_LOGIN = (
+    "Automatic seals",
+    "The configuration is lost",
+    "No login of that time",
+)
+NO_BUCKET, BY_HAND = "The servers do not reach the bucket", "Without bao-backup"
+UNPROVEN = "Unproven backups only"
+ROLL_BACK_CHOOSE, ROLL_BACK = "Choose the backup", "Restore"
+WITH_KEYS = " --unseal-keys -"
+OWN_SEAL = 'seal "shamir" {\n  shares = 3\n  threshold = 2\n}'
 
-
-@dataclass
-class World:
-    """The old cluster, two machines, and the persons who work on them."""
-
-    old: OldCluster
-    first: Machine
-    second: Machine
-    person: Person
+Disaster = Callable[..., Person]
 
 
 @pytest.fixture
-def world(tmp_path: Path, server_name: str, site: Site, in_bucket: BucketPlace) -> Iterator[World]:
-    """The cluster is destroyed, the bucket remains. With OpenBao, that is an encrypted off-site target."""
-    server_binary = program(server_name).binary
-    old = OldCluster(tmp_path, server_binary, site, in_bucket, off_site=server_name == OPENBAO)
-    first = Machine(tmp_path / "vault-0", server_binary, old)
-    second = Machine(tmp_path / "vault-1", server_binary, old, first=first)
-    yield World(old, first, second, Person(site))
-    for machine in (second, first):
-        machine.terminal.stop()
+def disaster(tmp_path: Path, site: Site, in_bucket: BucketPlace) -> Iterator[Disaster]:
+    """Destroys a cluster, starts three empty servers, and returns a person who has filled in step 1."""
+    with ExitStack() as stack:
+
+        def strike(server: str, *, seal: str = "", new_seal: str = "", **options) -> Person:
+            old = OldCluster(tmp_path, program(server).binary, site, in_bucket, seal=seal, **options)
+            cluster = stack.enter_context(empty_servers(tmp_path / "new", old, new_seal or seal))
+            person = Person(tmp_path / "person", old, cluster)
+            stack.callback(person.console.stop)
+            person.fill_in()
+            return person
+
+        yield strike
+
+
+@pytest.fixture
+def keeper(tmp_path: Path) -> Iterator[RaftCluster]:
+    """The server that has the key of a transit seal."""
+    with RaftCluster(tmp_path / "keeper", program(OPENBAO)) as cluster:
+        yield cluster
 
 
 @pytest.mark.servers
-@pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
-def test_the_page_brings_a_cluster_back(world: World, server_name: str) -> None:
-    """Step by step, then each variant; the old data is there each time, and no block was left out."""
-    bring_back(world)
-    more_servers(world)
-    backups_again(world)
-    undo_one_change(world)
-    restore_a_file(world)
-    adopt_unproven(world)
-    change_keys(world, "rekey" if server_name == VAULT else "rotate-keys")
-    everything = {block.name for block in BLOCKS if block.heading not in (ON_KUBERNETES, SURVIVOR)}
-    assert everything - world.person.pasted == set()
+@pytest.mark.parametrize("server", [OPENBAO, VAULT])
+def test_one_command_with_unseal_keys(disaster: Disaster, server: str) -> None:
+    """Nothing is left to do after step 3. With OpenBao, only an encrypted off-site target has survived."""
+    person = disaster(server, off_site=server == OPENBAO)
+    assert person.old.key in person.paste(CHOOSE)
+    printed = person.paste(RESTORE, 1, [*person.keys, CONFIRMATION])
+    assert next_steps(printed) == []
+    make_root_token(person)
+    finish(person)
+    restart_a_standby(person)
+    roll_back(person)
+    adopt_unproven(person)
+    change_keys(person, "rekey" if server == VAULT else "rotate-keys")
 
 
-def test_a_big_backup_is_no_trouble_for_the_pages_server() -> None:
-    """A server reads a request for 30 s unless its listener is configured; the other pages say so too."""
-    start = blocks_below("4. A new server")[1].text
-    listener = start[start.index('listener "tcp" {') : start.index("\n}\n", start.index("listener"))]
-    assert re.search(r'http_read_timeout = "\dh"', listener)
-    for page in ("how-to/kubernetes-operate.md", "reference/errors.md"):
-        assert "http_read_timeout" in (DOCS / page).read_text(encoding="utf-8")
+@pytest.mark.servers
+def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
+    """The audit log's folder is missing, too. The page's table says what to do about that."""
+    person = disaster(VAULT)
+    first, audit_folder = person.cluster.nodes[0], person.old.audit_folder
+    shutil.rmtree(audit_folder)
+    audit_folder.touch()  # even root cannot create the folder now
+    printed = restore_without_keys(person)
+    assert "waits for its unseal keys" in printed
+    unseal_first, *unseal_others = next_steps(printed)
+    unseal_as_told(person, unseal_first)
+
+    wait_until("the error", lambda: str(audit_folder) in first.process.log.read_text(), seconds=60)
+    assert person.cluster.find_leader() is None
+    audit_folder.unlink()
+    audit_folder.mkdir()
+    person.cluster.wait_for_leader(60)
+
+    for step in unseal_others:
+        unseal_as_told(person, step)
+    finish(person)
 
 
-def assert_old_data(world: World) -> None:
-    """The old secret is there."""
-    shown = world.person.paste(world.first, "8. Log in, and look", 2)
-    assert OLD["whose"] in shown
+@pytest.mark.servers
+def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
+    """The recovery key makes a root token, and a namespace with keys of its own waits for them."""
+    shares: list[str] = []
 
+    def add_tenant(cluster: RaftCluster) -> None:
+        shares.extend(cluster.ask("PUT", "sys/namespaces/tenant", {"seal": OWN_SEAL})["data"]["key_shares"])
 
-def bring_back(world: World) -> None:
-    """Steps 1 to 8, with a token of that time, and without one."""
-    person, machine, old = world.person, world.first, world.old
-    person.fill_in(machine)
-    person.paste(machine, "2. See what is there", 1, prints=old.key)
-    person.paste(machine, "2. See what is there", 2)
-    person.paste(machine, "3. Prove it", 1)
-    person.paste(machine, "4. A new server", 1)
-    person.paste(machine, "4. A new server", 2)
-    machine.bring_along(old.blocks)
-    person.paste(machine, "4. A new server", 3)
-    person.paste(machine, "5. Throw-away keys", 1)
-    person.paste(machine, "6. Restore", 1, (RESTORE_ASKED, machine.values["CLUSTER"]))
-    forgotten = not old.blocks.strip()  # Vault's devices are in its data, so nothing has failed so far
-    if forgotten:
-        shutil.rmtree(old.audit_folder)
-        old.audit_folder.touch()  # even root cannot create the folder now
-    person.paste(machine, UNSEAL, 1)
-    for key in old.keys:
-        printed = person.paste(machine, UNSEAL, 2, (KEY_ASKED, key))
+    person = disaster(OPENBAO, seal=static_seal(tmp_path / "keys", "prod-2026"), fill=add_tenant)
+    shown = person.run(blocks_below(CHOOSE)[0].text)
+    assert not_printed("own seals 1", shown) == [], shown
+    restart_as_told(person, restore_without_keys(person))
+    make_root_token(person)
+    finish(person)
+    restart_a_standby(person)
+    for share in shares[:2]:
+        printed = person.run("bao namespace unseal tenant", [(KEY_ASKED, share)])
     assert not_printed("Sealed false", printed) == [], printed
-    if forgotten:
-        mend_audit_folder(world)
-    person.paste(machine, UNSEAL, 3)
-    heading = "No login of that time"
-    questions = [f"Unseal key {number} of {len(old.keys)}" for number in range(1, len(old.keys) + 1)]
-    person.paste(machine, heading, 1, *zip(questions, old.keys, strict=True))
-    person.paste(machine, heading, 2)
-    assert_old_data(world)
-    machine.terminal.paste("bao token revoke -self")
-    person.paste(machine, "8. Log in, and look", 1, (TOKEN_ASKED, old.token))
+
+
+@pytest.mark.servers
+def test_a_transit_seal(disaster: Disaster, keeper: RaftCluster) -> None:
+    """After the advised restarts, no node is left with the Raft key of the throw-away cluster."""
+    person = disaster(VAULT, seal=transit_seal(keeper))
+    restart_as_told(person, restore_without_keys(person))
+    finish(person)
+    restart_a_standby(person)
+
+
+@pytest.mark.servers
+def test_a_transit_seal_with_the_wrong_key(disaster: Disaster, keeper: RaftCluster) -> None:
+    """The key is corrected and the servers are restarted, without another restore."""
+    seal = transit_seal(keeper)
+    keeper.ask("PUT", "transit/keys/wrong")
+    wrong = seal.replace(f'"{TRANSIT_KEY}"', '"wrong"')
+    person = disaster(OPENBAO, seal=seal, new_seal=wrong)
+    printed = restore_without_keys(person, failed="4:bao-backup")
+    assert "RestoreSealed" in printed
+    assert "lacks the backup's key" in " ".join(printed.split())
+    for node in person.cluster.nodes:
+        configuration = node.folder / "server.hcl"
+        configuration.write_text(configuration.read_text().replace(wrong, seal))
+        person.console.go_to(node)
+        person.paste(AUTOMATIC)
+    finish(person)
+
+
+@pytest.mark.servers
+@pytest.mark.parametrize("server", [OPENBAO, VAULT])
+def test_a_file_into_a_server_of_the_pages_configuration(disaster: Disaster, server: str) -> None:
+    """The configuration, the certificate and every login are lost, and the bucket is out of reach."""
+    person = disaster(server)
+    person.cluster.rest()
+    port, cluster_port = map(str, free_ports(2))
+    place = {"HOST": "127.0.0.1", "LISTEN": "127.0.0.1", "PORT": port, "CLUSTER_PORT": cluster_port}
+    person.paste(NO_CONFIGURATION, 1, NAMES="IP:127.0.0.1", DATA=str(person.folder / "data"), **place)
+    for number in (2, 3, 4):
+        person.paste(NO_CONFIGURATION, number)
+    person.fill_in(FIRST=f"https://127.0.0.1:{port}", CA=str(person.folder / "tls.crt"))
+    person.run("until bao status; [ $? != 1 ]; do sleep 0.2; done")
+    person.paste(NO_BUCKET, 1)
+    person.run("unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY")
+    to_one_server = blocks_below(NO_BUCKET)[1].text.removesuffix(' --to "$SECOND" --to "$THIRD"')
+    assert " is restored: " in person.run(to_one_server, [*person.keys, CONFIRMATION])
+    make_root_token(person)
+
+
+@pytest.mark.servers
+def test_without_bao_backup(disaster: Disaster) -> None:
+    """An encrypted backup, with age and the server's own program."""
+    person = disaster(OPENBAO, off_site=True)
+    old, nodes = person.old, person.cluster.nodes
+    decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
+    assert f"`{decrypt}`" in PAGE
+    (person.folder / "FILE").write_bytes(old.place.read(old.key))
+    person.run(decrypt)
+    for number in (1, 2, 3):
+        person.paste(BY_HAND, number)
+    for node in nodes:
+        person.console.go_to(node)
+        person.paste(BY_HAND, 4)
+    for node in nodes:
+        person.console.go_to(node)
+        wait_until("a node that takes keys", lambda node=node: node.health() == SEALED, seconds=60)
+        for key in old.keys:
+            person.paste(BY_HAND, 5, [(KEY_ASKED, key)])
+        person.cluster.wait_for_leader(60)
+    finish(person)
+
+
+def restore_without_keys(person: Person, failed: str = "") -> str:
+    """Step 3, changed as the page says."""
+    command = blocks_below(RESTORE)[0].text
+    assert WITH_KEYS in command
+    return person.run(command.replace(WITH_KEYS, ""), [CONFIRMATION], failed=failed)
+
+
+def unseal_as_told(person: Person, step: str) -> None:
+    """Run the printed unseal command with each key, once the node's `retry_join` lets it take keys."""
+    [command] = re.findall(r"`(\w+ operator unseal [^`]*)`", step)
+    [node] = person.nodes_in(command)
+    wait_until("a node that takes keys", lambda: node.health() == SEALED, seconds=60)
+    for key in person.old.keys:
+        person.run(command, [(KEY_ASKED, key)])
+
+
+def restart_as_told(person: Person, printed: str) -> None:
+    """Restart the servers that the advice names, and no others, with the page's block."""
+    restart, *others = next_steps(printed)
+    assert restart.startswith("restart every unsealed server once"), printed
+    assert [step for step in others if not step.startswith("leave ") and "namespace" not in step] == []
+    [last] = person.nodes_in(restart)
+    unsealed = [node for node in person.cluster.nodes if node.unsealed and node is not last]
+    for node in (*unsealed, last):
+        person.console.go_to(node)
+        person.paste(AUTOMATIC)
+
+
+def make_root_token(person: Person) -> None:
+    """The keys make a token that reads the old secret."""
+    person.run("until bao status | grep 'HA Mode *active'; do sleep 0.2; done")
+    person.paste(NO_LOGIN, 1, person.keys)
+    person.paste(NO_LOGIN, 2)
+    assert OLD["whose"] in person.run('bao kv get "$KNOWN" && bao token revoke -self')
+
+
+def finish(person: Person) -> None:
+    """Every node serves the old data. Steps 4 and 5 show that it is audited, and make a new backup."""
+    old, cluster = person.old, person.cluster
+    wait_for_old_data(cluster)
+    person.fill_in()
+    person.paste(LOOK, 1, [(TOKEN_ASKED, old.token)])
     logged = (old.audit_folder / "audit.log").stat().st_size
-    assert_old_data(world)
-    person.paste(machine, "8. Log in, and look", 3, prints="main/ file")
+    printed = person.paste(LOOK, 2)
+    assert not_printed(f"whose {OLD['whose']}\nmain/ file", printed) == [], printed
+    members = re.findall(r"^node\d +(\S+)", printed, re.MULTILINE)
+    assert {f"https://{member}" for member in members} == {node.place.cluster_url for node in cluster.nodes}
     assert (old.audit_folder / "audit.log").stat().st_size > logged
 
-
-def mend_audit_folder(world: World) -> None:
-    """The server is unsealed, but never active. The program suggests why, and the log says it."""
-    terminal, look = world.first.terminal, "grep ERROR server.log | tail"
-    assert f"`{look}`" in PAGE
-    folder = str(world.old.audit_folder)
-    wait_until("the error", lambda: folder in terminal.paste(look).printed, seconds=60, every=1)
-    tried = terminal.paste(f"{blocks_below('6. Restore')[0].text} --yes --wait 15s").printed
-    assert "no leader after" in tried
-    assert "unable to finish its start" in tried
-    world.old.audit_folder.unlink()
-    world.old.audit_folder.mkdir()
-
-
-def more_servers(world: World) -> None:
-    """Step 9: another machine gets the certificate, joins, and follows."""
-    person, machine, other = world.person, world.first, world.second
-    person.fill_in(other)
-    other.copy_from(machine, ("tls.crt", "tls.key", "ca.crt"))
-    person.paste(other, "4. A new server", 2)
-    other.bring_along(world.old.blocks)
-    person.paste(other, "4. A new server", 3)
-    person.paste(other, "9. More servers", 1)
-    for key in world.old.keys:
-        person.paste(other, "9. More servers", 2, (KEY_ASKED, key))
-    person.paste(other, "9. More servers", 3)
-    listed = person.paste(machine, "9. More servers", 4)
-    assert "node0" not in listed, "a server of the old cluster is still a peer"
-
-
-def backups_again(world: World) -> None:
-    """Steps 10 and 11."""
-    person, machine, old = world.person, world.first, world.old
-    old.correct_document(machine.address, machine.work / "ca.crt")
+    old.correct_document(cluster)
     assert len(old.backups()) == 1
-    assert "share this folder" not in person.paste(machine, "10. Backups again", 1)
+    assert "share this folder" not in person.paste(BACK_UP)
     assert len(old.backups()) == 2
-    checked = machine.terminal.paste('bao-backup check --config "$DOCUMENT" --cluster "$CLUSTER"').printed
-    assert "3 backups there" in checked
-    assert "share this folder" not in checked
-    person.paste(machine, "11. Clean up", 1)
-    assert not (machine.work / "throw-away").exists()
+    listed = person.run('bao-backup list --target "$TARGET" --cluster "$CLUSTER"')
+    assert listed.count(" proven ") == 2, listed
 
 
-def undo_one_change(world: World) -> None:
-    """Into the running cluster of two servers, with the same keys."""
-    person, machine, heading = world.person, world.first, "Only one bad change"
-    before = a_second_later()
-    printed = machine.terminal.paste(f"bao kv put {machine.values['KNOWN']} whose={BAD['whose']}").printed
-    assert "Success" in printed
-    person.fill_in(machine, BEFORE=before)
-    person.paste(machine, heading, 1)
-    person.paste(machine, heading, 2, (TOKEN_ASKED, world.old.token))
-    person.paste(machine, heading, 3)
-    printed = person.paste(machine, heading, 4, (RESTORE_ASKED, machine.values["CLUSTER"]))
-    # The page's token may not list the members, and the document names one address.
-    assert ("\nrestart the standbys vault-1 (" in printed) == bool(world.old.blocks.strip()), printed
-    assert_old_data(world)
+def restart_a_standby(person: Person) -> None:
+    """It is cut off if the leader still uses the Raft key from before the restore."""
+    cluster = person.cluster
+    standby = cluster.standbys()[0]
+    cluster.kill(standby)
+    standby.start()
+    if not cluster.unseals_itself:
+        for key in person.old.keys:
+            standby.ask("PUT", "sys/unseal", {"key": key})
+    wait_for_old_data(cluster)
 
 
-def restore_a_file(world: World) -> None:
-    """A downloaded file is restored by bao-backup, and by the server's own program."""
-    person, machine = world.person, world.first
-    (machine.work / "token").write_text(world.old.token, encoding="utf-8")
-    heading = "The server does not reach the bucket"
-    person.paste(machine, heading, 1)
-    if world.old.owner:
-        decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
-        assert f"`{decrypt}`" in PAGE
-        (machine.work / "FILE").write_bytes(world.old.place.read(world.old.key))
-        assert machine.terminal.paste(f"rm vault.snap && {decrypt}").failed == ""
-    for again in (
-        lambda: person.paste(machine, heading, 2, (RESTORE_ASKED, machine.values["CLUSTER"])),
-        lambda: [person.paste(machine, "Without bao-backup", number) for number in (1, 2)],
-    ):
-        printed = machine.terminal.paste(f"bao kv put {machine.values['KNOWN']} whose={BAD['whose']}").printed
-        assert "Success" in printed
-        again()
-        machine.until_it_serves("the data of before", OLD["whose"])
-        assert_old_data(world)
+def roll_back(person: Person) -> None:
+    """One bad change is undone. `test_standbys` follows the advice about standbys."""
+    cluster = person.cluster
+    values = {"DOCUMENT": str(person.old.document), "CLUSTER": CLUSTER, "BEFORE": a_second_later()}
+    cluster.ask("PUT", KNOWN, BAD)
+    person.paste(ROLL_BACK_CHOOSE, **values)
+    person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
+    person.paste(ROLL_BACK, 2)
+    printed = person.paste(ROLL_BACK, 3, [CONFIRMATION])
+    assert ("\nrestart the standbys " in printed) == cluster.program.is_openbao, printed
+    assert cluster.ask("GET", KNOWN)["data"] == OLD
 
 
-def adopt_unproven(world: World) -> None:
-    """Its receipt is written, and it counts."""
-    person, machine = world.person, world.first
-    key = world.old.add_unproven()
-    person.fill_in(machine, KEY=key)
-    person.paste(machine, "Unproven backups only", 1, prints=key)
-    assert f"{key}.json" in world.old.place.visible()
+def adopt_unproven(person: Person) -> None:
+    """Its receipt is written."""
+    key = person.old.add_unproven()
+    assert key in person.paste(UNPROVEN, KEY=key)
+    assert f"{key}.json" in person.old.place.visible()
 
 
-def change_keys(world: World, command: str) -> None:
-    """As step 11 tells those whose keys were seen."""
-    terminal, asked = world.first.terminal, f"bao operator {command}"
+def change_keys(person: Person, command: str) -> None:
+    """As the page tells those whose keys were seen."""
+    rotate = f"bao operator {command}"
     assert "`bao operator rotate-keys -init -key-shares=3" in PAGE
-    assert f"`{asked}`" in PAGE
-    terminal.paste(f"{asked} -init -key-shares=3 -key-threshold=2")
-    for key in world.old.keys:
-        printed = terminal.paste(asked, [(KEY_ASKED, key)]).printed
+    assert f"`{rotate}`" in PAGE
+    person.run(f"{rotate} -init -key-shares=3 -key-threshold=2")
+    for key in person.old.keys:
+        printed = person.run(rotate, [(KEY_ASKED, key)])
     assert "\nKey 3: " in printed, "no new keys"
 
 
-def test_blocks_are_found_by_their_headings() -> None:
-    """No two headings of commands are the same, and the page's fill-in block sets all that is replaced."""
-    headings = [line.lstrip("# ") for line in PAGE.splitlines() if line.startswith("#") and " " in line]
-    for heading in {block.heading for block in BLOCKS}:
-        assert headings.count(heading) == 1, heading
+def test_no_block_is_left_out() -> None:
+    """These are the blocks that the tests paste. A new block needs a place in one of them."""
+    pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
+    pasted |= {NO_LOGIN: 2, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
+    assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 
-def test_commands_stand_in_blocks_that_are_run() -> None:
+def test_the_pages_server_accepts_a_big_backup() -> None:
+    """A server reads a request for 30 s unless its listener is configured."""
+    listener = re.search(r'listener "tcp" \{.*?\n\}', blocks_below(NO_CONFIGURATION)[2].text, re.DOTALL)
+    assert re.search(r'http_read_timeout = "\dh"', listener[0])
+
+
+@pytest.mark.parametrize(
+    "page", [FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE], ids=["init", "back", "quorum"]
+)
+def test_commands_stand_in_blocks_that_are_run(page: str) -> None:
     """No other kind of fence, and none of the indented blocks that this would not see."""
-    kinds = {line for line in PAGE.splitlines() if line.startswith("```")}
+    kinds = {line for line in page.splitlines() if line.startswith("```")}
     assert kinds == {"```", "```sh", "```text"}
-    outside = "".join(PAGE.split("```")[::2])
+    outside = "".join(page.split("```")[::2])
     assert [line for line in outside.splitlines() if line.startswith("    ")] == []
 
 

@@ -14,7 +14,7 @@ from tests.harness.openbao.node import RaftNode
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import not_printed, with_values
 from tests.harness.process import wait_until
-from tests.servers.restore.disaster_person import KEY_ASKED, SURVIVOR, blocks_below
+from tests.servers.restore.disaster_pages import KEY_ASKED, SURVIVOR, blocks_below
 from tests.servers.restore.disaster_site import audited
 from tests.servers.restore.services import Console
 

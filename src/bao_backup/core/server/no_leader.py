@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 _REVIVE = (
     'start and unseal the other nodes; if they are gone for good, follow "Most servers are gone" in'
-    " docs/how-to/disaster-recovery.md, which needs no restore"
+    " docs/how-to/lost-quorum.md, which needs no restore"
 )
 _LOG = "its log says why, such as an audit device or a plugin that fails"
 LOST_QUORUM = f"the cluster seems to have lost its quorum: {_REVIVE}"

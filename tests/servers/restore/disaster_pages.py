@@ -1,0 +1,28 @@
+"""The pages on disasters: their blocks of commands, and the questions that these ask."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from tests.harness.page import Block, blocks_of
+
+DOCS = Path(__file__).parents[3] / "docs"
+PAGE, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
+    (DOCS / "how-to" / name).read_text(encoding="utf-8")
+    for name in ("disaster-recovery.md", "roll-back.md", "lost-quorum.md")
+)
+#: The part about Kubernetes is run by `cluster/commands/test_disaster_document`.
+FOR_MACHINES = re.sub(r"^## On Kubernetes\n.*?(?=^## )", "", PAGE, flags=re.DOTALL | re.MULTILINE)
+BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE) for block in blocks_of(page)]
+FILL_IN = "1. Fill this in"
+SURVIVOR = "Most servers are gone"
+TOKEN_ASKED = "Token (will be hidden): "
+KEY_ASKED = "Key (will be hidden): "
+
+
+def blocks_below(heading: str) -> list[Block]:
+    """The blocks of commands below a heading, in order."""
+    found = [block for block in BLOCKS if block.heading == heading]
+    assert found, f"no page has commands below {heading!r}"
+    return found
