@@ -36,7 +36,7 @@ ENOUGH = 5
 #: The options that change the plan, with their help.
 SIZES = {
     "runs": f"rounds of each comparison ({FULL.runs}; {FULL.long_runs} of long ones)",
-    "times": "so many times the data in the cases backup, restore, verify and opening (1)",
+    "times": "so many times the data in the cases backup, restore, disaster, verify and opening (1)",
     "clusters": f"of the cases operator and page ({FULL.clusters:,})",
     "due": "how many of the operator's clusters are due at once (1 of 10)",
     "rest": f"seconds that the operator is watched at rest ({FULL.operator.rest:g})",
@@ -118,6 +118,7 @@ def _plan(options: argparse.Namespace) -> Plan:
         long_runs=options.runs or plan.long_runs,
         backups=larger(plan.backups),
         restores=larger(plan.restores),
+        lost_clusters=larger(plan.lost_clusters),
         verify=plan.verify * times,
         operator=replace(scale, rest=options.rest or scale.rest),
         clusters=options.clusters or plan.clusters,

@@ -9,6 +9,7 @@ from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue, requests
 from bench.fleet import fleet
 from bench.lost_ca import lost_ca
+from bench.lost_cluster import lost_cluster
 from bench.many_secrets import many_secrets
 from bench.opening import opening
 from bench.operator.scale import operator
@@ -34,6 +35,7 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "start": start,
     "servers": other_servers,
     "restore": restore,
+    "disaster": lost_cluster,
     "catalogue": catalogue,
     "requests": requests,
     "operator": lambda stage, plan: operator(stage.folder, plan.operator, stage.say),

@@ -81,7 +81,7 @@ def ours_restoring(source: Source, wanted: BackupChoice, place: Place) -> Conten
     return Contender(((PROGRAM, "restore"),), {**restore_environment(settings), **place.credentials})
 
 
-def own_command(server: RaftCluster, verb: str, snapshot: Path) -> Contender:
+def own_command(server: RaftCluster, verb: str, snapshot: Path, *flags: str) -> Contender:
     """`bao operator raft snapshot VERB FILE`, or Vault's. A restore ends before the server has used it."""
     settings = {
         "ADDR": server.addresses[0],
@@ -90,7 +90,7 @@ def own_command(server: RaftCluster, verb: str, snapshot: Path) -> Contender:
         "CLIENT_TIMEOUT": "1h",
     }
     variables = server.program.variables(settings) | {"HOME": str(server.folder)}
-    return Contender(((server.binary, "operator", "raft", "snapshot", verb, snapshot),), variables)
+    return Contender(((server.binary, "operator", "raft", "snapshot", verb, *flags, snapshot),), variables)
 
 
 def curl_to_rclone(source: Source, header: Path, bucket: Bucket, key: str, rclone: Path) -> Contender:

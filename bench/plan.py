@@ -65,6 +65,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     #: The first is the headline.
     backups: tuple[Load, ...]
     restores: tuple[Load, ...]
+    #: The backups that are restored into three empty nodes.
+    lost_clusters: tuple[Load, ...]
     #: How many backups are listed and pruned, and how many a run's retention keeps.
     listed: int
     kept: int
@@ -81,7 +83,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     history: int
     #: The secrets that are restored.
     recovered: int
-    #: Whether a failing store gets short timeouts in place of its default ones.
+    #: Whether a failing store and Raft get short timeouts in place of their default ones.
     hasty: bool = False
 
     def pairs(self, ours: Callable[[], Usage], peer: Callable[[], Usage]) -> list[Pair]:
@@ -100,6 +102,7 @@ FULL = Plan(
         Load(VAULT, 128 * MIB, KIB),
     ),
     restores=(Load(OPENBAO, GIB), Load(VAULT, 512 * MIB)),
+    lost_clusters=(Load(OPENBAO, 100 * MIB), Load(VAULT, 100 * MIB)),
     listed=10_000,
     kept=720,
     memory=(256 * MIB, 4 * GIB),
@@ -118,6 +121,7 @@ QUICK = Plan(
     long_runs=1,
     backups=(Load(OPENBAO, 12 * MIB), Load(VAULT, 2 * MIB, KIB)),
     restores=(Load(OPENBAO, 4 * MIB),),
+    lost_clusters=(Load(OPENBAO, 2 * MIB),),
     listed=120,
     kept=5,
     memory=(16 * MIB, 256 * MIB),

@@ -29,6 +29,7 @@ GROUPS = {
     "real": ("backup", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
     "files": ("page", "fleet", "secrets", "recover", "pki"),
+    "disaster": ("disaster",),
     "operator": ("operator",),
     "targets": ("targets",),
     "beside a failure": ("opening",),
@@ -79,6 +80,11 @@ def test_backups_and_restores_of_real_servers(tmp_path: Path) -> None:
     assert shown == ["OpenBao, 12 MiB, 64 KiB, no SHA", *with_sha, "Vault, 2 MiB, 1 KiB, no SHA"]
     assert targets(found["restore"]) == [1.1, None, None, 1.5, 90]
     assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed / data back"]["least"] > 1
+
+
+def test_a_lost_cluster(tmp_path: Path) -> None:
+    """The case itself reads an old secret from each node, after both contenders."""
+    assert targets(measured(tmp_path, "disaster")["disaster"]) == [None, 60]
 
 
 def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
