@@ -161,6 +161,9 @@ def words_for(name, option, world, server):
         words += ["--token-file", "secrets/token/token"] * (flag != "--token-file")
     if flag in {"--transit-token", "--transit-ca"}:
         words += ["--transit", f"https://{DEAD}/transit/key"]
+    elif name == "restore":
+        if flag == "--unseal-keys":  # only with --init, which takes no token
+            words = [*words[: words.index("--token-file")], "--init"]
     elif "--unseal-keys" in has and flag not in {"--unseal-keys", "--static-key"}:
         words += ["--unseal-keys", "keys.txt"]
     return words
@@ -429,6 +432,9 @@ def call_with(argument, file, world, server):
         api.open_catalogue(f"s3://bucket?endpoint=http://{DEAD}", "prod", **given).backups()
     elif owner == "open_snapshot":
         api.open_snapshot(GENUINE, api.Keys(unseal_keys=Path("keys.txt")), **given)
+    elif owner == "Catalogue.initialize":
+        backups = api.open_catalogue(world.target.as_uri(), "prod")
+        backups.initialize("latest", api.Server((server.address,)), confirm=lambda _: False, **given)
     elif owner == "Server":
         address = server.address if name == "token_file" else f"https://{DEAD}"
         api.open_catalogue(world.target.as_uri(), "prod").back_up(api.Server(addresses=(address,), **given))

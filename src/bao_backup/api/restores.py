@@ -15,7 +15,7 @@ from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.executor.keys.for_servers import check_unseal_keys
+from bao_backup.executor.keys.for_servers import check_unseal_keys, require_key_files
 from bao_backup.executor.restore import RestorePorts, execute_restore
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.initialize import CheckKeys
@@ -28,7 +28,9 @@ def key_check(unseal_keys: Path | None) -> CheckKeys | None:
     """Reads the unseal keys in this file or folder, and checks them against a backup."""
     if unseal_keys is None:
         return None
-    return partial(check_unseal_keys, source_of(Keys(unseal_keys=unseal_keys)).unseal_keys, LogReporter())
+    places = source_of(Keys(unseal_keys=unseal_keys)).unseal_keys
+    require_key_files(places)
+    return partial(check_unseal_keys, places, LogReporter())
 
 
 def restore_cluster(

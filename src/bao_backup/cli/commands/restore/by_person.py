@@ -38,6 +38,7 @@ from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.executor.keys.for_servers import check_unseal_keys, require_key_files
 from bao_backup.executor.restore import RestoreOutcome
 from bao_backup.file_names import shown_name
 from bao_backup.flows.cancellation import Cancellation
@@ -71,8 +72,6 @@ class PersonOrder(RestoreOrder):
     def key_check(self, reporter: ScopedReporter) -> CheckKeys | None:
         if not self.choice.unseal_keys:
             return None
-        from bao_backup.executor.keys.for_servers import check_unseal_keys
-
         return partial(check_unseal_keys, self.choice.unseal_keys, reporter)
 
     def load(self) -> RestoreSettings:
@@ -184,3 +183,4 @@ def _check_files(choice: RestoreChoice) -> None:
         if path is not None and not os.access(path, os.R_OK):
             why = f"{option} {shown_name(path)} is not there, or may not be read"
             raise ConfigurationError(DOING, why, hint="name a file that may be read")
+    require_key_files(choice.unseal_keys)

@@ -1,0 +1,37 @@
+"""What `restore --init` refuses without a new server. `tests/servers/restore/test_init.py` has the rest."""
+
+import pytest
+from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
+
+
+@pytest.mark.parametrize(
+    ("words", "complaint"),
+    [
+        (("--unseal-keys", "-"), "--unseal-keys is only for --init"),
+        (("--init", "--accept-other-keys"), "leave --accept-other-keys out"),
+        (("--init", "--find-out"), "takes neither --init nor --unseal-keys"),
+        (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),
+    ],
+)
+def test_wrong_options_are_refused_before_the_backup_is_read(site, words, complaint):
+    """None of them is silently ignored."""
+    refused = site.command("restore", "--latest", "--yes", *words)
+    assert (refused.code, complaint in refused.complaint, "verifying" in refused.err) == (1, True, False)
+
+
+def test_the_living_server_of_the_document_is_refused(site):
+    """Also if --to names another address."""
+    for servers in ((), ("--to", "http://127.0.0.1:9")):
+        refused = site.command("restore", "--latest", "--yes", "--init", *servers)
+        assert (refused.code, site.cluster.submissions) == (4, 0)
+        assert "AlreadyInitialized" in refused.complaint
+
+
+def test_the_backup_of_an_emptier_new_cluster_is_not_taken_unattended(site):
+    """The printed command restores the fuller backup, into new servers as well."""
+    full = fill(site)
+    lose_all(site, "new")
+    refused = site.command("restore", "--latest", "--yes", "--init")
+    assert refused.code == 6
+    assert full in refused.complaint
+    assert "--init" in refused.complaint
