@@ -4,16 +4,16 @@ import re
 
 import pytest
 
-from bao_backup.core.errors import keys, restore, server, storage, verification
+from bao_backup.core.errors import drill, keys, restore, server, storage, verification
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.terms import for_cluster_document
 from bao_backup.core.restore.terms import FIELDS, as_fields, as_options
 
-ERRORS = {
-    kind
-    for module in (keys, restore, server, storage, verification)
-    for kind in vars(module).values()
-    if isinstance(kind, type) and issubclass(kind, BaoBackupError)
-}
+
+def errors_of(*modules):
+    """The errors of these modules, but the base class: its hint is for a defect."""
+    kinds = {kind for module in modules for kind in vars(module).values() if isinstance(kind, type)}
+    return sorted((kind for kind in kinds - {BaoBackupError} if issubclass(kind, BaoBackupError)), key=str)
 
 
 def options_outside_commands(message):
@@ -21,11 +21,17 @@ def options_outside_commands(message):
     return re.findall(r"--[a-z-]+", re.sub(r"bao-backup [^;]*", "", message))
 
 
-@pytest.mark.parametrize("kind", sorted(ERRORS, key=str), ids=lambda kind: kind.__name__)
+@pytest.mark.parametrize("kind", errors_of(keys, restore, server, storage, verification))
 def test_no_hint_names_an_option_to_the_author_of_a_document(kind):
     """The manager words a Job's message once more, which changes nothing."""
     hint = as_fields(kind.default_hint)
     assert (options_outside_commands(hint), as_fields(hint)) == ([], hint)
+
+
+@pytest.mark.parametrize("kind", errors_of(drill, keys, server, storage, verification))
+def test_no_hint_of_a_scheduled_run_names_an_option(kind):
+    """Under `serve` and on Kubernetes, only the cluster's document configures it."""
+    assert options_outside_commands(for_cluster_document(kind.default_hint)) == []
 
 
 @pytest.mark.parametrize("option", FIELDS)

@@ -16,6 +16,7 @@ from bao_backup.adapters.local.runs import RunRow, RunTable
 from bao_backup.core.catalog.names import is_upkeep
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.run.result import for_manager
 from bao_backup.ports import Clock
 
 #: A run that is under way so many seconds after its deadline is killed: it did not end itself.
@@ -92,7 +93,7 @@ class Executors:
         if self.is_under_way(row):
             return Run(name=row.name, state=RunState.UNFINISHED)
         folder = self.folder_of(row.uid, row.name)
-        result = folder.result()
+        result = for_manager(folder.result())
         if result is None and not row.started and not self._processes.is_child(folder):
             return None
         return Run(name=row.name, state=RunState.FINISHED, result=result or self._no_result(row, folder))

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import re
 
+from bao_backup.core.errors.terms import substitute, without_options
+
 #: The options of `restore` that take a value, and their fields.
 _VALUES = {
     "--key": "spec.source.key",
@@ -35,9 +37,6 @@ _FOR_DOCUMENTS = {
     r"\w+: (?:true|false) \((--[a-z-]+)\)": r"\1",
     r" \(spec\.activeDeadlineSeconds of an OpenBaoRestore\)": "",
     r"--identity FILE; to a manager's drill or restore, with identitySecretRef": "--identity-secret",
-    r"; without a document [^;]*": "",
-    r"; or the same in the URL of --target": "",
-    r" or (?:--target|with --address)(?![\w-])": "",
     r"allow it with --follow-leader, or ": "",
     r"with --(?:to|encrypt-to) or ": "",
     r"no --identity is given": "no --identity-secret is given",
@@ -51,8 +50,7 @@ _COMMAND = re.compile(r"\b(?:bao-backup|kubectl|helm|bao|vault) [a-z-]")
 
 def as_fields(message: str) -> str:
     """The message for somebody who applied an OpenBaoRestore. Commands in it stay as they are."""
-    for pattern, replacement in _FOR_DOCUMENTS.items():
-        message = re.sub(pattern, replacement, message)
+    message = substitute(without_options(message), _FOR_DOCUMENTS)
     return "; ".join(map(_clause_as_fields, message.split("; ")))
 
 

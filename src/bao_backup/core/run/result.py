@@ -13,6 +13,7 @@ from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
+from bao_backup.core.errors.terms import for_cluster_document
 from bao_backup.core.run.outcome import NOT_CHECKED, Outcome, Result, RetentionOutcome
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
@@ -186,6 +187,11 @@ def decode_result(body: bytes) -> Result | None:
         return _printable(decode_json(body, Result))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
+
+
+def for_manager(result: Result | None) -> Result | None:
+    """The result of a manager's run, with hints that name the fields of its document."""
+    return result and replace(result, message=for_cluster_document(result.message))
 
 
 def _printable(value: T) -> T:

@@ -41,7 +41,7 @@ from bao_backup.core.errors.restore import (
 from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.run.result import decode_result
+from bao_backup.core.run.result import decode_result, for_manager
 
 #: After this time, the Job of a Pod that cannot start without a correction is ended.
 START_LIMIT = timedelta(minutes=2)
@@ -195,7 +195,7 @@ def _reported_result(job: Job, pods: Sequence[Pod]) -> Result | None:
             result = decode_result(end.message.encode(errors="replace"))
             if result is not None and _is_about(job, result):
                 results.append(result)
-    return max(results, key=_precedence, default=None)
+    return for_manager(max(results, key=_precedence, default=None))
 
 
 def _precedence(result: Result) -> tuple[bool, bool, bool, datetime]:

@@ -1,0 +1,43 @@
+"""Puts the message of a manager's run into the terms of its cluster's document.
+
+An error does not know whether options or a document configured the run, so many hints name both.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+#: The alternatives that hints have for the command line, as regular expressions.
+_ALTERNATIVES = (
+    r"; without a document,? [^;]*",
+    r"; or the same in the URL of --target",
+    r"(?<=spec\.backup\.target) or --target(?![\w-])",
+    r" or with --address",
+    r", or give (?:--allow-insecure|--encrypt-to|rules such as --keep-daily 7)",
+)
+#: What the hints of a drill name, and what a scheduled drill has in its place.
+_OF_DRILLS = {
+    r"--server-binary": "spec.backup.restoreTest.server",
+    r"--identity FILE; to a manager's drill or restore, with identitySecretRef": "identitySecretRef",
+    r"--timeout \(for a scheduled drill, its deadlineSeconds\)": "spec.backup.restoreTest.deadlineSeconds",
+    r"--unseal-keys, or the option of the backup's seal": "spec.backup.restoreTest.unseal",
+    r"(?<=; )--verbose prints": "bao-backup drill --verbose prints",
+}
+
+
+def substitute(message: str, replacements: Mapping[str, str]) -> str:
+    """Replace each regular expression, in their order."""
+    for pattern, replacement in replacements.items():
+        message = re.sub(pattern, replacement, message)
+    return message
+
+
+def without_options(message: str) -> str:
+    """The message without the options that it offers beside a field."""
+    return substitute(message, dict.fromkeys(_ALTERNATIVES, ""))
+
+
+def for_cluster_document(message: str) -> str:
+    """The message for somebody whose OpenBaoCluster made a manager start the run."""
+    return substitute(without_options(message), _OF_DRILLS)
