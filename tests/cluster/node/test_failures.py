@@ -112,6 +112,7 @@ def test_no_such_image(site: NodeSite) -> None:
     """A pod without its image is ended after two minutes, and the message names the image."""
     message = failed(site, "no-image", "ImageNotFound", GIVEN_UP)
     assert f'"{NO_IMAGE}"' in message
+    assert f'"{NO_IMAGE}"' in dict(site.told("no-image"))["PodCannotStart"]
     site.change("no-image", {"spec": {"backup": {"image": None}}})
     succeeds(site, "no-image")
 
@@ -121,6 +122,7 @@ def test_no_such_secret(site: NodeSite) -> None:
     """A pod that waits for a Secret is given up after two minutes, and the Secret is named."""
     message = failed(site, "no-secret", "SecretNotFound", GIVEN_UP)
     assert '"forgotten"' in message
+    assert '"forgotten"' in dict(site.told("no-secret"))["PodCannotStart"]
     site.secret("forgotten", {**site.keys, "caCert": site.ca})
     succeeds(site, "no-secret")
 
