@@ -26,6 +26,8 @@ from bao_backup.core.documents.restore import parse_restore
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 INDENTED = re.compile(r"^    .+$", re.MULTILINE)
 COMMAND = re.compile(r"^ *(?:\$ |\w+=\$\()?(bao-backup .+)$", re.MULTILINE)
+#: An argument that the shell passes only if a variable is set. It is checked like any other.
+OPTIONAL = re.compile(r"\$\{\w+:\+([^}]*)\}")
 #: Where the shell begins another command, or names a file.
 ENDS = {"|", "||", "&", "&&", ">", "<"}
 #: These are for pods and for tools.
@@ -47,7 +49,7 @@ def shown_commands() -> Iterator[tuple[Path, str]]:
         for language, block in code_of(text):
             if language in {"sh", "console"}:
                 for line in COMMAND.findall(block.replace("\\\n", " ")):
-                    words = shlex.split(line, comments=True)
+                    words = shlex.split(OPTIONAL.sub(r"\1", line), comments=True)
                     end = next((place for place, word in enumerate(words) if word in ENDS), len(words))
                     yield page, shlex.join(words[:end])
 

@@ -11,6 +11,7 @@ from tests.harness.node.machine import PLUGINS
 from tests.harness.node.network import Network
 
 PAUSE = "localhost/pause:1"
+CLUSTER_DOMAIN = "cluster.local"
 #: How often a kubelet says that it is there: a quarter of this, in seconds.
 LEASE_SECONDS = 8
 
@@ -146,6 +147,9 @@ def write_kubelet(places: Places, issued: Certificate, ca_file: Path, ports: tup
         "containerRuntimeEndpoint": f"unix://{places.socket}",
         "podLogsDir": str(places.logs),
         "volumePluginDir": str(places.folder / "volume-plugins"),
+        # Only a test that starts `ClusterDns` has a server there.
+        "clusterDNS": [places.network.address],
+        "clusterDomain": CLUSTER_DOMAIN,
         "nodeLeaseDurationSeconds": LEASE_SECONDS,
         "syncFrequency": "10s",
         # The machine's own cgroups, memory, disk and firewall stay as they are.

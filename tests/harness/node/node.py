@@ -1,7 +1,8 @@
 """A node of a control plane: containerd, a kubelet and a bridge, so that pods really run on this machine.
 
-Pods reach the host only at the network's address; no name except localhost resolves in them. A NetworkPolicy
-has no effect, because the bridge does not implement them. `kubectl logs` and `exec` work.
+Pods reach the host only at the network's address; no name except localhost resolves in them, unless a test
+starts `ClusterDns`. A NetworkPolicy has no effect, because the bridge does not implement them. `kubectl logs`
+and `exec` work.
 """
 
 from __future__ import annotations

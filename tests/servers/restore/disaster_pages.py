@@ -12,7 +12,7 @@ PAGE, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
     (DOCS / "how-to" / name).read_text(encoding="utf-8")
     for name in ("disaster-recovery.md", "roll-back.md", "lost-quorum.md")
 )
-#: The part about Kubernetes is run by `cluster/commands/test_disaster_document`.
+#: The part about Kubernetes is run by `cluster/node/test_disaster`.
 FOR_MACHINES = re.sub(r"^## On Kubernetes\n.*?(?=^## )", "", PAGE, flags=re.DOTALL | re.MULTILINE)
 BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE) for block in blocks_of(page)]
 FILL_IN = "1. Fill this in"

@@ -1,7 +1,7 @@
 """The disaster page for machines, pasted on three empty nodes with TLS by a person without other knowledge.
 
 The page about rolling back is pasted into the cluster that results. `test_standbys` pastes the page about
-a lost quorum, and `cluster/commands/test_disaster_document` the part about Kubernetes.
+a lost quorum, and `cluster/node/test_disaster` the part about Kubernetes.
 """
 
 from __future__ import annotations

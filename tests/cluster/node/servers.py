@@ -1,0 +1,156 @@
+"""OpenBao in pods of a real node, with the names, labels, probe and Services of its own Helm chart."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from tests.harness import client
+from tests.harness.certificates import Authority
+from tests.harness.errors import HarnessError
+from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.process import wait_until
+
+Json = dict[str, Any]
+
+IMAGE = "localhost/openbao:test"
+PODS = ("openbao-0", "openbao-1", "openbao-2")
+#: The headless Service, which also lists pods that are not ready.
+INTERNAL = "openbao-internal"
+LABELS = {"app.kubernetes.io/name": "openbao", "app.kubernetes.io/instance": "openbao", "component": "server"}
+_CONFIGURATION = """
+listener "tcp" {
+  address         = "0.0.0.0:8200"
+  cluster_address = "0.0.0.0:8201"
+  tls_cert_file   = "/openbao/config/tls.crt"
+  tls_key_file    = "/openbao/config/tls.key"
+}
+storage "raft" {
+  path = "/openbao/data"
+  performance_multiplier = 2
+JOINS
+}
+"""
+_JOIN = """  retry_join {
+    leader_api_addr     = "https://POD.openbao-internal:8200"
+    leader_ca_cert_file = "/openbao/config/ca.crt"
+  }"""
+
+
+class PodServers:
+    """The StatefulSet `openbao` of one namespace. Its data ends with its pods."""
+
+    def __init__(self, plane: ControlPlane, namespace: str, authority: Authority, subnet: str) -> None:
+        self._plane, self._namespace, self._authority = plane, namespace, authority
+        names = (f"{INTERNAL}.{namespace}.svc", *(f"{pod}.{INTERNAL}" for pod in PODS), "127.0.0.1")
+        # The test itself has no cluster DNS, and asks the pods by their addresses.
+        addresses = (f"{subnet.rpartition('.')[0]}.{number}" for number in range(2, 255))
+        self._certificate = authority.issue(f"{namespace}-servers", (*names, *addresses))
+
+    def install(self, replicas: int) -> None:
+        """Create empty servers. They may not run yet."""
+        joins = "\n".join(_JOIN.replace("POD", pod) for pod in PODS)
+        files = {
+            "server.hcl": _CONFIGURATION.replace("JOINS", joins),
+            "tls.crt": self._certificate.certificate.read_text(),
+            "tls.key": self._certificate.key.read_text(),
+            "ca.crt": self._authority.ca_file.read_text(),
+        }
+        service = {"clusterIP": "None", "selector": LABELS, "ports": [{"name": "https", "port": 8200}]}
+        servers = {
+            "serviceName": INTERNAL,
+            "replicas": replicas,
+            "podManagementPolicy": "Parallel",
+            "updateStrategy": {"type": "OnDelete"},
+            "selector": {"matchLabels": LABELS},
+            "template": {"metadata": {"labels": LABELS}, "spec": _pod()},
+        }
+        self._plane.apply(
+            [
+                self._object("v1", "Secret", "openbao-config", stringData=files),
+                self._object("v1", "Service", INTERNAL, spec=service | {"publishNotReadyAddresses": True}),
+                self._object("apps/v1", "StatefulSet", "openbao", spec=servers),
+            ]
+        )
+
+    def _object(self, version: str, kind: str, name: str, **content: Any) -> Json:
+        metadata = {"name": name, "namespace": self._namespace}
+        return {"apiVersion": version, "kind": kind, "metadata": metadata, **content}
+
+    def ask(self, pod: str, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
+        """The JSON of one server's response. Raises HarnessError if it refuses, or does not run."""
+        found = self._plane.request("GET", f"/api/v1/namespaces/{self._namespace}/pods/{pod}")
+        address = found.json()["status"].get("podIP") if found.status == 200 else None
+        if not address:
+            raise HarnessError(f"{pod} has no address")
+        response = client.request(
+            method,
+            f"https://{address}:8200/v1/{path}",
+            body=json.dumps(body).encode() if body is not None else b"",
+            headers={"X-Vault-Token": token} if token else {},
+            context=self._authority.client_context(),
+        )
+        if response.status >= 300:
+            raise HarnessError(f"{pod}: {method} {path}: {response.status} {response.body.decode()[:500]}")
+        return response.json()
+
+    def until_answers(self, pod: str, path: str, *, token: str = "") -> Any:
+        """Wait until a GET succeeds, and return its JSON."""
+        responses = []
+
+        def answers() -> bool:
+            try:
+                responses.append(self.ask(pod, "GET", path, token=token))
+            except HarnessError:
+                return False
+            return True
+
+        wait_until(f"{pod} to answer {path}", answers, seconds=120, every=0.2)
+        return responses[0]
+
+
+def _pod() -> Json:
+    fields = {"POD_IP": "status.podIP", "HOSTNAME": "metadata.name", "BAO_RAFT_NODE_ID": "metadata.name"}
+    variables = {
+        "BAO_ADDR": "https://127.0.0.1:8200",
+        "BAO_CACERT": "/openbao/config/ca.crt",
+        "BAO_API_ADDR": "https://$(POD_IP):8200",
+        "BAO_CLUSTER_ADDR": f"https://$(HOSTNAME).{INTERNAL}:8201",
+        "HOME": "/openbao/data",
+        "GOMAXPROCS": "1",
+    }
+    container = {
+        "name": "openbao",
+        "image": IMAGE,
+        "imagePullPolicy": "Never",
+        "args": ["server", "-config=/openbao/config/server.hcl"],
+        "env": [
+            *(
+                {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
+                for name, path in fields.items()
+            ),
+            *({"name": name, "value": value} for name, value in variables.items()),
+        ],
+        # Ready means unsealed, as with the chart's `bao status`, which costs more CPU time.
+        "readinessProbe": {
+            "httpGet": {"scheme": "HTTPS", "port": 8200, "path": "/v1/sys/health?standbyok=true"},
+            "periodSeconds": 1,
+        },
+        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
+        "volumeMounts": [
+            {"name": "config", "mountPath": "/openbao/config"},
+            {"name": "data", "mountPath": "/openbao/data"},
+            {"name": "tmp", "mountPath": "/tmp"},  # a server spools a snapshot there
+        ],
+    }
+    user = {"runAsNonRoot": True, "runAsUser": 100, "runAsGroup": 1000, "fsGroup": 1000}
+    return {
+        "terminationGracePeriodSeconds": 1,
+        "securityContext": user | {"seccompProfile": {"type": "RuntimeDefault"}},
+        "containers": [container],
+        "volumes": [
+            {"name": "config", "secret": {"secretName": "openbao-config"}},
+            {"name": "data", "emptyDir": {}},
+            {"name": "tmp", "emptyDir": {}},
+        ],
+    }

@@ -1,0 +1,77 @@
+"""A stand-in for the cluster's DNS: the names of headless Services and of their pods, from EndpointSlices.
+
+https://github.com/kubernetes/dns/blob/master/docs/specification.md, and RFC 1035 for the messages.
+"""
+
+from __future__ import annotations
+
+import socket
+import socketserver
+import struct
+import threading
+
+from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.node.files import CLUSTER_DOMAIN
+from tests.harness.running import Running
+
+_HEADER_BYTES = 12
+_TYPE_A = 1
+#: A response, authoritative, with recursion asked for and available.
+_RESPONSE = 0x8580
+_NXDOMAIN = 3
+#: Points at the name in the question.
+_ASKED_NAME = 0xC000 | _HEADER_BYTES
+
+
+class ClusterDns(Running):
+    """Answers the pods of a node while it runs. It forwards nothing: all other names do not exist."""
+
+    def __init__(self, plane: ControlPlane, address: str) -> None:
+        self._plane = plane
+        respond = self._respond
+
+        class Handler(socketserver.BaseRequestHandler):
+            def handle(self) -> None:
+                query, listener = self.request
+                listener.sendto(respond(query), self.client_address)
+
+        self._server = socketserver.UDPServer((address, 53), Handler)
+        self._thread = threading.Thread(target=self._server.serve_forever, args=(0.1,), daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Stop answering."""
+        self._server.shutdown()
+        self._server.server_close()
+        self._thread.join()
+
+    def addresses(self, name: str) -> list[str]:
+        """The addresses of `SERVICE.NAMESPACE.svc.DOMAIN`, or of one of its pods with `POD.` before it."""
+        labels = name.removesuffix(f".svc.{CLUSTER_DOMAIN}").split(".")
+        if not name.endswith(f".svc.{CLUSTER_DOMAIN}") or len(labels) not in (2, 3):
+            return []
+        *pod, service, namespace = labels
+        path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
+        response = self._plane.request("GET", f"{path}?labelSelector=kubernetes.io/service-name={service}")
+        return [
+            endpoint["addresses"][0]
+            for endpoint_slice in response.json()["items"]
+            for endpoint in endpoint_slice["endpoints"] or ()
+            # With publishNotReadyAddresses, Kubernetes calls every endpoint ready.
+            if endpoint["conditions"]["ready"] and pod in ([], [endpoint.get("hostname")])
+        ]
+
+    def _respond(self, query: bytes) -> bytes:
+        labels, at = [], _HEADER_BYTES
+        while length := query[at]:
+            labels.append(query[at + 1 : at + 1 + length].decode().lower())
+            at += 1 + length
+        question, (asked_type,) = query[_HEADER_BYTES : at + 5], struct.unpack_from("!H", query, at + 1)
+        addresses = self.addresses(".".join(labels))
+        records = [
+            struct.pack("!HHHIH", _ASKED_NAME, _TYPE_A, 1, 0, 4) + socket.inet_aton(address)
+            for address in addresses
+            if asked_type == _TYPE_A
+        ]
+        flags = _RESPONSE | (0 if addresses else _NXDOMAIN)
+        return query[:2] + struct.pack("!5H", flags, 1, len(records), 0, 0) + question + b"".join(records)
