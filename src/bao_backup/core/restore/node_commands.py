@@ -71,6 +71,17 @@ def restart_pod(pod: Pod, product: str, *, needs_keys: bool) -> tuple[str, ...]:
     return f"{pod.kubectl} delete pod {pod.name}", *start, _REJOIN
 
 
+def restart_unsealed_pods(pod: Pod, product: str) -> str:
+    """Replace each unsealed pod of this pod's StatefulSet, without waiting for a quorum in between.
+
+    A pod that has joined and is still sealed has its Raft TLS key only in memory, so it must keep running.
+    """
+    siblings = shlex.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
+    is_unsealed = f"{pod.kubectl} exec $pod -- {_program(product)} status >/dev/null 2>&1"
+    pods = f"$({pod.kubectl} get pods -o name | grep -x {siblings})"
+    return f"for pod in {pods}; do if {is_unsealed}; then {pod.kubectl} delete $pod; fi; done"
+
+
 def restart_service(address: str, product: str, *, needs_keys: bool) -> tuple[str, ...]:
     """The same on the server's machine. Without its API `address`, the shell's own is used."""
     program, where = _program(product), f" -address={shlex.quote(address)}" if address else ""

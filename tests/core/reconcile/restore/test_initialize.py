@@ -93,10 +93,10 @@ def test_servers_outside_kubernetes_get_the_runs_own_step():
 
 
 def test_an_automatic_seal_needs_a_restart():
-    """Of all pods of the StatefulSet."""
+    """Only of the unsealed pods of the StatefulSet: a sealed one would never get the data."""
     action = completed(restart_required=True).status().condition("ActionRequired")
     assert action.reason == "RestartRequired"
-    assert "kubectl -n bao delete $(kubectl -n bao get pods" in action.message
+    assert "bao status >/dev/null 2>&1; then kubectl -n bao delete $pod" in action.message
     assert "'pod/openbao-[0-9]*'" in action.message
 
 

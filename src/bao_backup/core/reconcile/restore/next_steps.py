@@ -5,15 +5,20 @@ The run knows its servers only by their addresses, and one Service stands for al
 
 from __future__ import annotations
 
-import shlex
-
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import Condition
 from bao_backup.core.errors.restore import AlreadyInitializedError, InitIncompleteError
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
-from bao_backup.core.restore.node_commands import Pod, find_pod, namespace_in, unseal_pod, with_commands
+from bao_backup.core.restore.node_commands import (
+    Pod,
+    find_pod,
+    namespace_in,
+    restart_unsealed_pods,
+    unseal_pod,
+    with_commands,
+)
 from bao_backup.core.run.outcome import Result
 
 #: The condition with the next step, and the reason of its event. It stays: no manager asks the servers.
@@ -68,7 +73,7 @@ def action_condition(observed: ObservedRestore, result: Result) -> Condition | N
     elif result.awaiting_keys:
         steps = _unseal_steps(pod, result.server_product)
     else:
-        steps = _restart_steps(pod)
+        steps = _restart_steps(pod, result.server_product)
     return Condition(
         type=ACTION_REQUIRED,
         status="True",
@@ -110,12 +115,13 @@ def _unseal_steps(pod: Pod, product: str) -> str:
     return f"{with_commands(first, unseal_pod(pod, product))}\n{others}"
 
 
-def _restart_steps(pod: Pod) -> str:
-    """All at once: the other pods may be cut off already, so there is no quorum to keep."""
+def _restart_steps(pod: Pod, product: str) -> str:
     step = (
-        "restart all pods of the servers: until then they may use the Raft TLS key of the throwaway cluster,"
-        " which cuts off any pod that starts later"
+        "restart every unsealed pod of the servers once: until then they may use the Raft TLS key of the"
+        " throwaway cluster, which cuts off any pod that starts later"
     )
-    siblings = shlex.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
-    delete = f"{pod.kubectl} delete $({pod.kubectl} get pods -o name | grep -x {siblings})"
-    return with_commands(step, [delete])
+    others = (
+        "leave the sealed pods running: they unseal themselves within a minute of that restart; one that was"
+        " restarted while it was sealed needs an empty volume"
+    )
+    return f"{with_commands(step, [restart_unsealed_pods(pod, product)])}\n{others}"
