@@ -153,8 +153,8 @@ def _manager_absent(
         if seen.uninstalled:
             message = f"no backup starts: no manager runs, as the release {seen.uninstalled} was uninstalled"
             return (found(Code.MANAGER_DOWN, now, message, remedy="install the chart again"),)
-        deployments = [each for each in seen.deployments if each.manages(cluster.namespace)]
-        if deployments and not seen.unlistable and all(_is_down(each, now) for each in deployments):
+        deployments = [manager for manager in seen.deployments if manager.manages(cluster.namespace)]
+        if deployments and not seen.unlistable and all(_is_down(manager, now) for manager in deployments):
             down = deployments[0]
             message = f"no backup starts: the Deployment {down.place} has no ready pod"
             remedy = f"find out why: kubectl --namespace {down.namespace} describe deployment {down.name}"
@@ -165,9 +165,11 @@ def _manager_absent(
 def _why_unchecked(seen: Installation, cluster: ClusterHealth, now: datetime) -> str:
     """What is unknown about the cluster's manager, and why. Empty if it is known to work."""
     namespace = cluster.namespace
-    deployments = [each for each in seen.deployments if each.manages(namespace)]
+    deployments = [manager for manager in seen.deployments if manager.manages(namespace)]
     if _manager_runs(seen, cluster, now):
-        if cluster.status.observed_generation or any(each.is_permitted(namespace) for each in deployments):
+        if cluster.status.observed_generation or any(
+            manager.is_permitted(namespace) for manager in deployments
+        ):
             return ""
         return f"whether the manager has its Role in {namespace}: a document has no status yet; {ROLE_REMEDY}"
     if seen.unlistable:

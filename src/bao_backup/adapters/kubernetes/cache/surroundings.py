@@ -100,7 +100,7 @@ def _seen_by(rules: Iterable[Json]) -> tuple[str, ...]:
 async def running_operators(api: KubernetesApi) -> list[str]:
     """The Deployments of the OpenBao operator that have replicas, as "NAMESPACE/NAME"."""
     return [
-        f"{each['metadata']['namespace']}/{each['metadata']['name']}"
-        async for each in api.list(DEPLOYMENTS, labelSelector=_CONTROLLERS)
-        if each["spec"].get("replicas", 1)
+        f"{deployment['metadata']['namespace']}/{deployment['metadata']['name']}"
+        async for deployment in api.list(DEPLOYMENTS, labelSelector=_CONTROLLERS)
+        if deployment["spec"].get("replicas", 1)
     ]
