@@ -201,6 +201,15 @@ def test_a_server_that_sealed_itself_without_the_backup_is_no_success(run):
     assert_tells_the_truth(result, run)
 
 
+def test_a_long_wait_points_to_the_log_of_the_server(tmp_path):
+    """Once, while the cause can still be removed."""
+    run = InitRun(tmp_path, "static")
+    run.first.applies = False
+    assert not run.end().succeeded
+    (told,) = (line for line in run.site.reporter.words if line.startswith("still waiting"))
+    assert "its log says why" in told
+
+
 def test_a_load_balancer_gets_no_key(run):
     """It only shows when one of its nodes is initialised."""
     run.servers.balanced = True

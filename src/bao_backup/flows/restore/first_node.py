@@ -27,6 +27,8 @@ from bao_backup.ports.new_servers import NewNode
 
 #: The longest time between two checks of a node, in seconds.
 MAX_POLL_INTERVAL = 0.25
+#: After this many seconds of waiting, people are pointed to the server's log.
+LONG_WAIT = 30.0
 
 
 class FirstNode:
@@ -167,9 +169,16 @@ class FirstNode:
     def _wait_for(self, doing: str, reached: Callable[[NodeStatus], bool], seconds: float) -> NodeStatus:
         clock, cancellation, reporter, _ = self._context
         reporter.waiting(f"{self._name} to {doing}")
-        until = clock.monotonic() + seconds
+        started, reported = clock.monotonic(), False
         while not reached(status := self._node.status()):
-            if clock.monotonic() >= until:
+            waited = clock.monotonic() - started
+            if not reported and waited >= min(LONG_WAIT, seconds):
+                reporter.report(
+                    f"still waiting for {self._name} to {doing} (up to {seconds:g} s): {status.description}; "
+                    "its log says why, such as a missing folder of an audit log"
+                )
+                reported = True
+            if waited >= seconds:
                 why = f"after {seconds:g} s: {status.description}"
                 raise LeaderLostError(f"wait for {self._name} to {doing}", why, hint="its log says why")
             cancellation.wait(min(self._retry.pause, MAX_POLL_INTERVAL))
