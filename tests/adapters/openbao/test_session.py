@@ -19,6 +19,7 @@ from bao_backup.core.server.routes import StandbyReads, standby_reads
 OWN_CONNECTIONS = {
     "adapters/openbao/session.py",
     "adapters/openbao/health.py",  # asks each node for its own state
+    "adapters/openbao/new_servers.py",  # an uninitialised node has no leader yet
     "adapters/openbao/setup.py",  # the throwaway server has one node
     "adapters/openbao/transit.py",  # the seal's key service is not the cluster
 }

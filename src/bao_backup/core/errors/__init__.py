@@ -50,6 +50,9 @@
     │       ├── SnapshotNewerError      SnapshotNewer: from a newer version than the server
     │       ├── OtherKeysError          OtherKeys: the server would need other unseal keys
     │       │   └── OtherSealError          OtherSeal: the server could not start with it
+    │       ├── AlreadyInitializedError  AlreadyInitialized: a server for --init has data
+    │       ├── InitIncompleteError     InitIncomplete: initialised, but without the backup
+    │       ├── NodesNotJoinedError     NodesNotJoined: restored, but other nodes have not joined
     │       ├── SafetyBackupError       SafetyBackupFailed: the present data was not backed up
     │       ├── RestoreNotAppliedError  RestoreNotApplied: the server still has its old data
     │       └── RestoreSealedError      RestoreSealed: forced, and the server is sealed now
