@@ -73,3 +73,15 @@ def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):
         health = manager._probe_health(msgspec.convert(document, OpenBaoCluster))
     answers.set()
     assert (health.ready, f"{site.secrets}: no answer" in health.message) == (False, True)
+
+
+def test_a_server_without_tls_blocks_the_backup_with_the_cure(site):
+    """No run starts, so only the event can name it."""
+    document = site.document()
+    document["spec"]["connection"]["addresses"] = [site.server.address.replace("http:", "https:")]
+    site.configure(document)
+    with serving(site):
+        site.until("the cluster", lambda: site.status().next_scheduled_backup)
+        site.ask()
+        event = site.until_event("BackupBlocked", "WrongAddress")
+    assert f'replace all of spec.connection with {{addresses: ["{site.server.address}"]}}' in event.message

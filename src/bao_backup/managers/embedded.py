@@ -23,7 +23,7 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import LeaderError
+from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
@@ -150,6 +150,9 @@ class LocalManager:
         except TimeoutError as error:
             message = f"read the Secrets in {self._secrets}: {error.strerror}; check that their disk answers"
             return Health(ready=False, reason=ConfigurationError.reason, message=message)
+        except (ServerAddressError, ServerUntrustedError) as error:
+            # Waiting does not help, and no run starts that could name the cure.
+            return Health(ready=False, reason=error.reason, message=f"{error.why}; {error.hint}")
         except LeaderError as error:
             return Health(ready=False, reason=error.reason, message=error.why)
         except BaoBackupError as error:
