@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 import pytest
+from tests.cli.commands.test_encryption import flip
 
 import bao_backup
 from bao_backup.cli.hints import HintCompleter
@@ -167,3 +168,34 @@ def test_a_command_with_a_url_names_the_credentials(command, world, tmp_path):
     pasted = shlex.split(re.search(r"bao-backup (verify .*)", refusal)[1])
     assert pasted[pasted.index("--credentials") + 1] == str(credentials)
     assert command(*pasted, config=None).code == 0
+
+
+@pytest.mark.parametrize("reading", [("verify", "--all"), ("scrub", "--every-days", "1")])
+@pytest.mark.parametrize("secondary", [False, True])
+def test_the_hint_in_a_table_discards_the_damaged_backup(command, world, reading, secondary):
+    """Also if only a secondary target has that backup."""
+    key, folder = world.add(0), world.target
+    if secondary:
+        folder = world.target.rename(world.folder / "far")
+        world.target.mkdir()
+        far = {"name": "far", "target": {"provider": "file", "path": str(folder)}}
+        world.configure(world.document(secondaryTargets=[far]))
+    world.add(1)
+    flip(folder / key, -6)
+    pasted = shlex.split(re.search(r"bao-backup (discard .*)", command(*reading).out)[1])
+    discarded = command(*pasted, "--yes", config=None)
+    assert (discarded.code, (folder / key).exists()) == (0, False), discarded.err
+
+
+@pytest.mark.parametrize("reading", ["download", "restore"])
+def test_a_lookup_in_all_targets_names_the_target_of_the_damaged_backup(command, world, reading):
+    key, folder = world.add(0), world.folder / "far"
+    world.target.rename(folder)
+    world.target.mkdir()
+    far = {"name": "far", "target": {"provider": "file", "path": str(folder)}}
+    world.configure(world.document(secondaryTargets=[far]))
+    flip(folder / key, -6)
+    arguments = (key, str(world.folder / "copy")) if reading == "download" else ("--key", key, "--yes")
+    pasted = shlex.split(re.search(r"bao-backup (discard .*)", command(reading, *arguments).err)[1])
+    discarded = command(*pasted, "--yes", config=None)
+    assert (discarded.code, (folder / key).exists()) == (0, False), discarded.err

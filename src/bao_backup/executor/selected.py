@@ -146,7 +146,9 @@ class SelectedBackups:
     def recorder(self) -> Recorder:
         """How damage of these backups is recorded."""
         credentials = credentials_for_commands(self.target.credentials)
-        return Recorder(self.target.target, lambda: self.signing_key, self.describe_repair, credentials)
+        return Recorder(
+            self.target.target, lambda: self.signing_key, self.describe_repair, credentials, self.target_name
+        )
 
     def describe_repair(self, key: str) -> str:
         """How to repair the backup `key` here from another target. Empty if none has a good copy."""

@@ -81,6 +81,7 @@ def locate(
                 place.target,
                 partial(signing_key_of, settings),
                 credentials=credentials_for_commands(place.credentials),
+                target_name=name,
             ),
         )
         for name, place in places.items()

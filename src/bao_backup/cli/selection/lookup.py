@@ -61,7 +61,7 @@ def _open(
         place = BackupLocation(target=target, credentials=CredentialFiles(folder=folder), prefix=prefix)
         decides = name == PRIMARY or name in spec.fallback_names
         credentials = credentials_for_commands(place.credentials)
-        recorder = Recorder(target, lambda: selected.signing_key, credentials=credentials)
+        recorder = Recorder(target, lambda: selected.signing_key, credentials=credentials, target_name=name)
         return NamedTarget(name, target, partial(store_of_location, place), decides, recorder)
 
     prefix, clock = selected.prefix, SystemClock()

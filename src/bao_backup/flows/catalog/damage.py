@@ -12,6 +12,7 @@ from bao_backup.core.catalog.evidence import DamagedBackup
 from bao_backup.core.catalog.listing import SAME_OBJECT, catalogue
 from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
@@ -111,7 +112,11 @@ def _way_out(source: SnapshotSource) -> str:
     name = source.stored.key.rpartition("/")[2]
     if source.recorder and (repair := source.recorder.describe_repair(source.stored.key)):
         return repair
-    return f"repair it with bao-backup copy from a secondary target, or else run bao-backup discard {name}"
+    discard = f"bao-backup discard {name}"
+    # A command may read all targets, but `discard` takes the primary one unless it is told otherwise.
+    if source.recorder and source.recorder.target_name != PRIMARY:
+        discard += f" --target-name {source.recorder.target_name}"
+    return f"repair it with bao-backup copy from a secondary target, or else run {discard}"
 
 
 def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) -> DamagedBackup | None:

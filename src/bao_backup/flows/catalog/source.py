@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import SigningKey
 from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError
@@ -33,6 +34,8 @@ class Recorder:
     describe_repair: Callable[[str], str] = lambda _key: ""
     #: The folder or file with the store's credentials, for the same commands. Empty: the environment.
     credentials: str = ""
+    #: The target's name in the document, for the same commands.
+    target_name: str = PRIMARY
 
 
 @dataclass(frozen=True)

@@ -27,6 +27,7 @@ from bao_backup.terminal.output import (
     print_table,
     quiet_option,
     result_option,
+    with_complete_commands,
 )
 from bao_backup.terminal.progress import LogReporter, reporter_for
 
@@ -111,7 +112,12 @@ def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
         print_json(outcome)
     else:
         rows = [
-            (each.verdict, size_in_words(each.size) if each.size else "-", each.key, each.message)
+            (
+                each.verdict,
+                size_in_words(each.size) if each.size else "-",
+                each.key,
+                with_complete_commands(each.message),
+            )
             for each in (*outcome.backups, *outcome.damaged)
         ] + [("Archived", "-", key, "not checked: thaw it first") for key in outcome.archived]
         print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))

@@ -25,7 +25,14 @@ from bao_backup.executor.tasks.table import VERIFY
 from bao_backup.executor.tasks.verify import VerifyRequest
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
-from bao_backup.terminal.output import output_option, print_json, print_message, print_table, quiet_option
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_table,
+    quiet_option,
+    with_complete_commands,
+)
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.wiring import identities_in
 
@@ -118,10 +125,11 @@ def verify_command(
 
 def _remarks(verified: VerifiedBackup) -> str:
     """The message, and for an encrypted backup how far it was checked."""
+    message = with_complete_commands(verified.message)
     if verified.decrypted is None:
-        return verified.message
+        return message
     compared = "not decrypted, only compared with its receipt; --identity checks the snapshot, too"
-    return "; ".join(filter(None, ("decrypted" if verified.decrypted else compared, verified.message)))
+    return "; ".join(filter(None, ("decrypted" if verified.decrypted else compared, message)))
 
 
 def print_verdicts(
