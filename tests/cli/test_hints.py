@@ -189,6 +189,7 @@ def test_the_hint_in_a_table_discards_the_damaged_backup(command, world, reading
 
 @pytest.mark.parametrize("reading", ["download", "restore"])
 def test_a_lookup_in_all_targets_names_the_target_of_the_damaged_backup(command, world, reading):
+    """`discard` reads only the primary target, unless it is told otherwise."""
     key, folder = world.add(0), world.folder / "far"
     world.target.rename(folder)
     world.target.mkdir()
