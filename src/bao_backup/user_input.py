@@ -21,7 +21,7 @@ from bao_backup.file_names import shown_name, withhold_names
 from bao_backup.pipes import once, read_pipe
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Hashable
 
 MIB = 1024 * 1024
 #: The size limits, in bytes. Keys and tokens have a few kilobytes, and a bundle of CAs some hundred.
@@ -106,7 +106,7 @@ def unreadable(
 def _read_file(file: Path | str | None, limit: int) -> bytes | None:
     """The content, which is cut off soon after the limit. None for a file that is known to be larger."""
     if file is None:
-        return once("standard input", lambda: _read(sys.stdin.buffer, limit))
+        return once(_standard_input_name(), lambda: _read(sys.stdin.buffer, limit))
     try:
         status = os.stat(file)
     except ValueError:  # a null character, or half of a surrogate pair
@@ -115,6 +115,15 @@ def _read_file(file: Path | str | None, limit: int) -> bytes | None:
         return read_pipe(Path(file), status, lambda stream: _read(stream, limit))
     with Path(file).open("rb") as stream:
         return None if status.st_size > limit else _read(stream, limit)
+
+
+def _standard_input_name() -> Hashable:
+    """A pipe is known by its inode, as in `read_pipe`: so "-" and /dev/stdin get the same content."""
+    try:
+        status = os.fstat(sys.stdin.fileno())
+    except (OSError, ValueError):  # a program has replaced the stream
+        return "standard input"
+    return (status.st_dev, status.st_ino) if stat.S_ISFIFO(status.st_mode) else "standard input"
 
 
 def _read(stream: BinaryIO, limit: int) -> bytes:

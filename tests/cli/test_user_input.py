@@ -3,6 +3,8 @@
 import ast
 import json
 import os
+import subprocess
+import sys
 import threading
 from contextlib import suppress
 from pathlib import Path
@@ -107,6 +109,16 @@ def test_a_pipe_that_does_not_end(tmp_path):
     with pytest.raises(ConfigurationError, match="limit of 1 MiB"):
         user_input.read_bytes(pipe, "read it")
     writer.join()
+
+
+@pytest.mark.parametrize("names", [("/dev/stdin", None), (None, "/dev/stdin")])
+def test_both_names_of_a_piped_standard_input_get_its_content(names):
+    """As in `--identity /dev/stdin --unseal-keys -`."""
+    script = (
+        "from bao_backup import pipes, user_input\n"
+        f"with pipes.reading_once(): print(*(user_input.read_text(name, 'read it') for name in {names}))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", script], input="keys", text=True) == "keys keys\n"
 
 
 DEEP, WIDE = "[" * 5000 + "]" * 5000, f"[{'1,' * WIDEST}1]"
