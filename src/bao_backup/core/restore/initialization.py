@@ -98,8 +98,16 @@ def seal_of_backup(inventory: Inventory, *, keys_given: bool) -> Seal:
 def refuse_initialized(nodes: Sequence[NodeStatus]) -> None:
     """Raise AlreadyInitializedError if a server is initialised: its cluster may still be alive."""
     found = [f"{node.name} is initialised ({node.description})" for node in nodes if node.initialized]
-    if found:
-        raise AlreadyInitializedError(_DOING, "; ".join(found))
+    if not found:
+        return
+    hint = AlreadyInitializedError.default_hint
+    if all(node.state is NodeState.SEALED for node in nodes if node.initialized):
+        hint = (
+            f"{UNCHANGED}; if a sealed server has the data that you want, as after an earlier restore, unseal"
+            " it, and let new nodes join it; if its data is of no use, stop the servers and empty their data"
+            " folders"
+        )
+    raise AlreadyInitializedError(_DOING, "; ".join(found), hint=hint)
 
 
 def refuse_unverified(nodes: Sequence[NodeStatus]) -> None:
