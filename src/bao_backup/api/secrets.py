@@ -21,7 +21,7 @@ from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.executor.browse import BackupServer, serve_backup
-from bao_backup.executor.item_restore import ItemRequest, ItemRestore, RestorePlan
+from bao_backup.executor.item_restore import ItemRequest, ItemRestore, RestorePlan, plan_of
 from bao_backup.flows.barrier.compare import ComparedBackup, compare_secrets
 from bao_backup.flows.barrier.damage import raise_if_damaged
 from bao_backup.flows.barrier.engines import check_named, locate
@@ -167,7 +167,7 @@ class OpenBackup:
         """What `restore` would write. Writes nothing."""
         request = ItemRequest(path, recursive, overwrite, into, version, enable=enable)
         with self._planned(request, server, server_binary) as restore:
-            return RestorePlan(restore.counts, restore.steps)
+            return plan_of(restore)
 
     @_with_any_copy
     def restore(  # noqa: PLR0913 - the command's options
@@ -191,7 +191,7 @@ class OpenBackup:
         request = ItemRequest(path, recursive, overwrite, into, version, enable=enable)
         with self._planned(request, server, server_binary) as restore:
             restore.check_rights()
-            plan = RestorePlan(restore.counts, restore.steps)
+            plan = plan_of(restore)
             if confirm(plan) is not True:
                 raise ConfigurationError(
                     f"restore {path}", "confirm did not return True", hint="nothing was written"

@@ -130,7 +130,8 @@ def load_part(stored: OpenEngine, part: Part, name: str | None = None, beside: s
     for item in part.load_beside(stored, beside, name) if beside else part.load(stored, name):
         stored.backup.source.context.cancellation.raise_if_cancelled()
         stage = part.stage if item.stage == Stage.ITEM else item.stage
-        yield replace(item, name=part.prefix + item.name, stage=stage, beside=bool(beside))
+        blocks = item.blocks and part.blocks
+        yield replace(item, name=part.prefix + item.name, stage=stage, beside=bool(beside), blocks=blocks)
 
 
 def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: Selection) -> Branch:
@@ -161,8 +162,7 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
         raise SecretNotInBackupError(
             f"read {mount.full_path}{name}", "the backup has nothing there", hint=hint
         )
-    if renamed:
-        first = replace(first, name=inner)
+    first = replace(first, name=inner if renamed else first.name, named=not selection.recursive)
     others = [
         each
         for each in parts

@@ -82,6 +82,13 @@ class RestorePlan:
     counts: Mapping[Action, int]
     #: Sorted by path. They need not fit into memory, and can be iterated many times.
     steps: Iterable[Step] = field(repr=False)
+    #: What holds for the whole restore, such as what does not come back.
+    warnings: tuple[str, ...] = ()
+
+
+def plan_of(restore: OneRestore | ManyRestore) -> RestorePlan:
+    """The plan of a restore, as the API returns it."""
+    return RestorePlan(restore.counts, restore.steps, (*restore.earlier_warnings, *restore.warnings))
 
 
 class ItemRestore:
@@ -114,6 +121,20 @@ class ItemRestore:
 
         Raises ConfigurationError, SecretNotInBackupError, SecretNotWrittenError, and as `serve_backup`.
         """
+        warnings: list[str] = []
+
+        def warn_once(message: str) -> None:
+            if (text := message.removeprefix("warning: ")) not in warnings:
+                warnings.append(text)
+                warn(message)
+
+        restore = self._plan(source, unsealed, binary, warn_once)
+        restore.earlier_warnings = warnings
+        return restore
+
+    def _plan(
+        self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
+    ) -> OneRestore | ManyRestore:
         request, keyrings = self._request, unsealed.keyrings
         self._session.set_pause(pause_of(source.context))
         with ExitStack() as stack:
@@ -142,7 +163,13 @@ class ItemRestore:
             overwrite = request.overwrite or not request.recursive
             # That does not hold for the configuration that --enable brings along.
             only = path if request.enable and not request.overwrite else ""
-            restore.plan(branch.items, overwrite=overwrite, whole_folder=request.recursive, only=only)
+            restore.plan(
+                branch.items,
+                overwrite=overwrite,
+                whole_folder=request.recursive,
+                only=only,
+                force=request.overwrite,
+            )
         return restore
 
 

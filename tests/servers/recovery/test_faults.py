@@ -34,7 +34,7 @@ def grant(accident: Accident, rights: dict[str, list[str]]) -> None:
 
 @every_server
 def test_it_goes_on_after_each_write(accident: Accident) -> None:
-    """The server takes a write, and its answer is lost. The next run sends only the others."""
+    """The server takes a write, and its answer is lost. It is read back, and the next run sends the rest."""
     accident.put("db", {"v": 1}, SETTINGS)
     accident.back_up()
     for last in (1, 2, 3):
@@ -48,7 +48,7 @@ def test_it_goes_on_after_each_write(accident: Accident) -> None:
 
         with accident.front(cut) as front:
             first = accident.restore("two/", "-r", to=front.url)
-            assert (first.code, "the same command goes on" in first.err) == (9, True)
+            assert (first.code, "reading it back shows" in first.err) == ((0, False), (1, True))[last < 3]
             assert accident.restore("two/", "-r", to=front.url).code == 0
         assert len(sent) == len(set(sent)) == 3
         assert accident.secret("db") == ({"v": 1}, SETTINGS, 1)

@@ -46,6 +46,15 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     guards: str = ""
     #: Whether nobody named it: it comes along with another item, and leaves what the server has.
     beside: bool = False
+    #: Whether the request names it alone.
+    named: bool = False
+    #: Whether `guards` applies. If not, it holds back only the items that need it.
+    blocks: bool = True
+    #: The paths at the server of items of earlier stages. If one is not restored, this one is held back.
+    #: A path that ends in a slash stands for all items below it.
+    needs: tuple[str, ...] = ()
+    #: What a write means for the whole restore. A plan shows each such text once.
+    plan_warning: str = ""
 
     def __repr__(self) -> str:
         """Only the name."""

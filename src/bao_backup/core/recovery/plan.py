@@ -25,6 +25,8 @@ class Presence(StrEnum):
     DIFFERENT = "different"
     #: It differs, and is never replaced: a key, without which data is lost.
     KEPT = "kept"
+    #: All that the server returns is equal, but it does not return all: a password, or a key.
+    NOT_COMPARED = "not compared"
 
 
 class Found(msgspec.Struct, frozen=True, array_like=True):
@@ -41,6 +43,10 @@ class Found(msgspec.Struct, frozen=True, array_like=True):
     guarded: bool = False
     #: What a write would destroy at the server. Empty if all that it has now stays recoverable.
     loss: str = ""
+    #: Whether a write replaces what is not compared. No key is ever replaced.
+    replaceable: bool = False
+    #: As that of an item.
+    plan_warning: str = ""
 
 
 class Right(NamedTuple):
@@ -62,6 +68,8 @@ class Action(StrEnum):
     #: It differs, and stays as it is: overwriting was not asked for, or it is a key.
     CHANGED = "changed"
     UNCHANGED = "unchanged"
+    #: The server does not return all of it, and the rest is equal.
+    NOT_COMPARED = "not compared"
     ONLY_ON_SERVER = "only on server"
     #: It was deleted or destroyed in the backup.
     NOT_ALIVE = "not alive"
@@ -84,12 +92,18 @@ class Step(Value, frozen=True, kw_only=True, omit_defaults=False):
     note: str = ""
 
 
-def decide(item: Item, found: Found | None, *, overwrite: bool) -> Action:
-    """The action for an item of the backup. The server is not asked about one that is absent."""
+def decide(item: Item, found: Found | None, *, overwrite: bool, force: bool = False) -> Action:
+    """The action for an item of the backup. The server is not asked about one that is absent.
+
+    `force` also overwrites one that is not compared, if it is named alone: in bulk, that might undo a
+    rotation.
+    """
     if item.left_out:
         return Action.LEFT_OUT
     if item.absent or found is None:
         return Action.UNREADABLE if item.unreadable else Action.NOT_ALIVE
+    if found.presence is Presence.NOT_COMPARED:
+        return Action.OVERWRITE if force and item.named and found.replaceable else Action.NOT_COMPARED
     if found.presence in (Presence.DIFFERENT, Presence.KEPT):
         replaces = overwrite and found.presence is Presence.DIFFERENT and not item.beside
         return Action.OVERWRITE if replaces else Action.CHANGED

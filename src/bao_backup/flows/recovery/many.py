@@ -14,6 +14,7 @@ import msgspec
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.recovery.dependencies import Failures
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import Action, Found, Presence, Step, decide
 from bao_backup.core.text import count_in_words
@@ -56,6 +57,10 @@ class ManyRestore:
         incomplete: why the backup may lack items, if that is known. Then `write` fails after its writes.
         written: the number of items that are written so far.
         refused: the first items that were to be written and are not, each with the reason as its note.
+        held_back: likewise, those that were not tried, because they depend on one that is not restored.
+        warnings: what the writes mean for the whole restore.
+        earlier_warnings: those that were shown while the backup was read.
+        replaceable: the paths of the first items that are not compared, and can be overwritten alone.
     """
 
     def __init__(self, destination: Destination, aes: AesGcm, context: RunContext) -> None:
@@ -72,12 +77,16 @@ class ManyRestore:
         self.destructive = 0
         self.incomplete = ""
         self.kept = 0
-        #: What an item guards that is not restored -> its stage.
-        self._blocked: dict[str, int] = {}
+        self._failures = Failures()
+        self._held = 0
         #: The first item that was to be overwritten, and never is.
         self._not_replaced = ""
         self.written = 0
         self.refused: list[Step] = []
+        self.held_back: list[Step] = []
+        self.warnings: list[str] = []
+        self.earlier_warnings: list[str] = []
+        self.replaceable: list[str] = []
 
     @property
     def to_write(self) -> int:
@@ -85,27 +94,37 @@ class ManyRestore:
         return sum(count for action, count in self.counts.items() if action.writes)
 
     def plan(
-        self, items: Iterable[Item], *, overwrite: bool, whole_folder: bool = True, only: str = ""
+        self,
+        items: Iterable[Item],
+        *,
+        overwrite: bool,
+        whole_folder: bool = True,
+        only: str = "",
+        force: bool = False,
     ) -> None:
         """Compare each item with the server. `whole_folder`: also find what only the server has.
 
-        With `only`, no other item than that of this name, in any case, is overwritten.
+        With `only`, no other item than that of this name, in any case, is overwritten. `force`: see `decide`.
         """
         compared = 0
 
         def take(item: Item, found: Found | None) -> None:
             nonlocal compared
             replaces = overwrite and only.lower() in ("", item.name.lower())
-            action, name = decide(item, found, overwrite=replaces), item.name.encode()
+            action, name = decide(item, found, overwrite=replaces, force=force), item.name.encode()
             notes = [item.absent] if found is None else [found.note]
             if found is not None and action.writes:
                 notes += [found.loss, found.warning, item.note]
                 self.destructive += bool(found.loss)
+                self._warn(item.plan_warning, found.plan_warning)
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
-            if item.unreadable:
-                self._block(item)
+            if item.unreadable or item.left_out:
+                self._failures.add(item, self._destination.path(item.name))
             elif action.writes:
                 self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
+            elif action is Action.NOT_COMPARED:
+                if found is not None and found.replaceable and len(self.replaceable) < _KEPT:
+                    self.replaceable.append(self._destination.path(item.name))
             elif found is not None and found.presence is Presence.KEPT:
                 self.kept += 1
                 if replaces and not self._not_replaced:
@@ -147,13 +166,13 @@ class ManyRestore:
             )
 
     def write(self) -> None:
-        """Carry out the plan. An item that the server refuses stops only those that it guards.
+        """Carry out the plan. An item that the server refuses stops only those that depend on it.
 
         Raises SecretNotWrittenError at the end if an item that was alive in the backup is left out.
         """
         try:
             for _, stage in groupby(self._each_write(), lambda write: write[0].stage):
-                writes = (write for write in stage if not self._is_blocked(write[0]))
+                writes = (write for write in stage if not self._hold_back(*write))
                 in_parallel(self._write, writes, self._count, self._context.cancellation)
         except BaoBackupError as error:
             hint = f"{self._done}; {_AGAIN}"
@@ -162,6 +181,8 @@ class ManyRestore:
         if self._refusals:
             first, others = self.refused[0], self._refusals - 1
             why = f"{first.path}: {first.note}" + (f"; {others:,} more are not written" if others else "")
+            if self._held:
+                why += f"; {count_in_words(self._held, 'dependent item')} held back"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
         if unreadable := self.counts[Action.UNREADABLE]:
             why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
@@ -180,11 +201,20 @@ class ManyRestore:
     def _done(self) -> str:
         return f"{self.written:,} of {self.to_write:,} are written"
 
-    def _block(self, item: Item) -> None:
-        self._blocked[item.guards] = min(item.stage, self._blocked.get(item.guards, item.stage))
+    def _warn(self, *warnings: str) -> None:
+        self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
 
-    def _is_blocked(self, item: Item) -> bool:
-        return any(item.stage > stage and item.name.startswith(path) for path, stage in self._blocked.items())
+    def _hold_back(self, item: Item, found: Found) -> bool:
+        """Returns whether the item depends on one that is not restored, and then lists it."""
+        if not (cause := self._failures.holding_back(item)):
+            return False
+        path, note = self._destination.path(item.name), f"it depends on {cause}, which is not restored"
+        self._failures.add(item, path, cause)
+        self._held += 1
+        if self._held <= _KEPT:
+            self._context.reporter.report(printable(f"warning: {path} is held back: {note}"))
+            self.held_back.append(_unwritten(found, path, note))
+        return True
 
     def _write(self, write: tuple[Item, Found]) -> str:
         return write_unless_changed(self._destination, *write)
@@ -192,12 +222,12 @@ class ManyRestore:
     def _count(self, write: tuple[Item, Found], refusal: str) -> None:
         if refusal:
             item, found = write
-            self._block(item)
             path = self._destination.path(item.name)
+            self._failures.add(item, path)
             self._context.reporter.report(f"warning: {printable(path)} is not restored: {refusal}")
             self._refusals += 1
             if self._refusals <= _KEPT:
-                self.refused.append(Step(action=decide(item, found, overwrite=True), path=path, note=refusal))
+                self.refused.append(_unwritten(found, path, refusal))
         else:
             self.written += 1
         self._report(self._done)
@@ -214,3 +244,8 @@ class ManyRestore:
         if (now := self._context.clock.monotonic()) - self._reported >= _REPORT_EVERY:
             self._reported = now
             self._context.reporter.report(message)
+
+
+def _unwritten(found: Found, path: str, why: str) -> Step:
+    action = Action.CREATE if found.presence is Presence.MISSING else Action.OVERWRITE
+    return Step(action=action, path=path, note=why)

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.barrier.kv import Secret
 from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
+from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Presence, Step
 from bao_backup.ports.recovery import Destination
@@ -22,6 +23,7 @@ class OneRestore:
         deletion: how that version has ended, or when it will. Empty if it stays.
         stays: whether the write is certain not to destroy that version.
         warnings: what the write destroys, and what of the item is not restored.
+        earlier_warnings: those that were shown while the backup was read.
         counts: as those of `ManyRestore`.
         steps: the plan, which has one.
     """
@@ -48,7 +50,9 @@ class OneRestore:
         self.existed = bool(self.version) or found.presence is not Presence.MISSING
         self.deletion: str = found.state.get("deletion", "")
         self.stays: bool = found.state.get("stays", False)
-        self.warnings = [note for note in (found.loss, item.note, found.warning, unrestored) if note]
+        notes = (found.loss, item.note, found.warning, unrestored, item.plan_warning, found.plan_warning)
+        self.warnings = [note for note in notes if note]
+        self.earlier_warnings: list[str] = []
         action = Action.OVERWRITE if self.existed else Action.CREATE
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0) | {action: 1}
         self.steps = (Step(action=action, path=self.path, note="; ".join(self.warnings)),)
@@ -74,6 +78,27 @@ class OneRestore:
 def write_unless_changed(destination: Destination, item: Item, seen: Found) -> str:
     """Write an item if the server still has what was `seen`. Returns why it was not written, or "".
 
-    Check-and-set does not notice new metadata or a deletion, and not every engine has it.
+    Check-and-set does not notice new metadata or a deletion, and not every engine has it. Raises
+    SecretWriteUnknownError only if neither the response nor reading back shows the outcome.
     """
-    return destination.write(item, seen) if seen.guarded or destination.look(item) == seen else CONFLICT
+    if not seen.guarded and destination.look(item) != seen:
+        return CONFLICT
+    try:
+        return destination.write(item, seen)
+    except SecretWriteUnknownError as error:
+        return _find_out(destination, item, seen, error)
+
+
+def _find_out(destination: Destination, item: Item, seen: Found, error: SecretWriteUnknownError) -> str:
+    """Read an item back after a write without a clear response. Returns why it is not restored, or ""."""
+    try:
+        found = destination.look(item)
+    except SecretNotWrittenError:
+        raise error from None
+    if found.presence is seen.presence is Presence.NOT_COMPARED:
+        raise error
+    if found.presence in (Presence.SAME, Presence.NOT_COMPARED):
+        return ""
+    if found.presence is Presence.MISSING or found == seen:
+        return f"the write failed ({error.why}), as reading it back shows; the server's log may say why"
+    raise error

@@ -12,10 +12,13 @@ from typing import Any, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
+from bao_backup.adapters.openbao.recovery.reasons import Reason
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.recovery.item import Item, Stage, same_value
+from bao_backup.core.recovery.fields import differing_fields, is_set
+from bao_backup.core.recovery.fields import unknown_form as unknown_form  # noqa: PLC0414 - for the kinds
+from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
 
 
@@ -44,8 +47,12 @@ class Part(ServerFolder, ABC):
     engine is not enabled yet, the session's reads find nothing. `look` runs again before such a write.
     """
 
-    #: When its items are written. One that is not restored stops the engine's later stages.
+    #: When its items are written.
     stage: int = Stage.ITEM
+    #: Whether an item that is not restored stops the engine's later stages, or only the items that need it.
+    blocks = True
+    #: The servers' known reasons for refusing its writes.
+    reasons: Sequence[Reason] = ()
     #: Whether it comes along with each other part: always, or with --enable.
     always = with_enable = False
 
@@ -91,16 +98,13 @@ class Kind(NamedTuple):
     defaults: Mapping[str, str] = {}
 
 
-def unknown_form(name: str) -> Item:
-    """The item for a record that is not understood."""
-    return Item(name, absent="its record has an unknown form", unreadable=True)
-
-
 class Fields(Part):
     """Objects that the API takes as it returns them, such as roles. They are read from a throwaway server."""
 
     #: Fields that the API takes and does not return as they are. They are neither compared nor shown.
     hidden: frozenset[str] = frozenset()
+    #: Fields that only some servers know -> the value that they have while nobody sets them.
+    defaults: Mapping[str, Any] = {}
     #: The capability for a new one. Servers ask for `update` where a path has no existence check.
     creates = "update"
 
@@ -117,7 +121,7 @@ class Fields(Part):
         fields = self.read(item.name)
         if fields is None:
             return Found(Presence.MISSING)
-        state = {"digest": digest_of(fields), "set": sorted(name for name in fields if _is_set(fields[name]))}
+        state = {"digest": digest_of(fields), "set": sorted(name for name in fields if is_set(fields[name]))}
         if changed := self.differing(item, fields):
             return Found(
                 Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server", loss=REPLACED
@@ -131,7 +135,9 @@ class Fields(Part):
     def write(self, item: Item, found: Found) -> str:
         """Send it, and read it back: servers ignore unknown fields."""
         secrets = [value for name in self.hidden for value in _texts(item.data.get(name))]
-        refusal = self._session.post(self.path(item.name), self.body(item, found), secrets=secrets)
+        refusal = self._session.post(
+            self.path(item.name), self.body(item, found), secrets=secrets, reasons=self.reasons
+        )
         return refusal or self._read_back(item)
 
     def _read_back(self, item: Item) -> str:
@@ -148,12 +154,8 @@ class Fields(Part):
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """The backup's fields that the server has otherwise. An empty field equals a missing one."""
-        pairs = ((name, item.data[name], fields.get(name)) for name in sorted(item.data.keys() - self.hidden))
-        return [
-            name
-            for name, ours, theirs in pairs
-            if (_is_set(ours) or _is_set(theirs)) and not same_value(ours, theirs)
-        ]
+        visible = {name: value for name, value in item.data.items() if name not in self.hidden}
+        return differing_fields(visible, fields, self.defaults)
 
 
 class Setting(Fields):
@@ -208,12 +210,8 @@ class Setting(Fields):
         return {
             name: value
             for name, value in super().body(item, found).items()
-            if value is False or _is_set(value) or name in there
+            if value is False or is_set(value) or name in there
         }
-
-
-def _is_set(value: Any) -> bool:
-    return bool(value) and value != "0s"
 
 
 def _texts(value: Any) -> list[str]:

@@ -17,13 +17,14 @@ from bao_backup.adapters.openbao.connection import (
     explain,
 )
 from bao_backup.adapters.openbao.login import read_token
+from bao_backup.adapters.openbao.recovery.reasons import TOO_LARGE, Reason, known_reason
 from bao_backup.adapters.openbao.refusals import is_rate_limit, is_turned_away, is_unknown_token
 from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
-from bao_backup.core.recovery.plan import CONFLICT, Right
+from bao_backup.core.recovery.plan import Right
 from bao_backup.net.client import Client, NoAnswerError
 from bao_backup.net.proxy import Proxy
 
@@ -81,31 +82,51 @@ class Session:
         return self._get("read", path, "", optional=optional, unset=unset)
 
     def list(self, path: str, *, optional: bool = False) -> Sequence[str]:
-        """The keys in a folder. `optional` and the errors are as for `read`."""
-        keys = (self._get("list", path, "?list=true", optional=optional) or {}).get("keys") or ()
-        return [key for key in keys if isinstance(key, str)]
+        """All keys in a folder. `optional` and the errors are as for `read`.
 
-    def post(self, path: str, body: Mapping[str, Any], *, secrets: Sequence[str] | None = None) -> str:
+        OpenBao cuts a list at a policy's `pagination_limit` without saying so, so only a page without a new
+        key ends it. A server or path without pages repeats the first one.
+        """
+        keys: dict[str, None] = {}
+        query = "?list=true"
+        while True:
+            listed = (self._get("list", path, query, optional=optional) or {}).get("keys") or ()
+            page = [key for key in listed if isinstance(key, str) and key not in keys]
+            if not page:
+                return [*keys]
+            keys |= dict.fromkeys(page)
+            query = f"?list=true&after={quote(page[-1], safe='')}"
+
+    def post(
+        self,
+        path: str,
+        body: Mapping[str, Any],
+        *,
+        secrets: Sequence[str] | None = None,
+        reasons: Sequence[Reason] = (),
+    ) -> str:
         """Send one write, once. Returns why the server refused this one, or "".
 
-        With `secrets`, which are all that the body has, the reason quotes the server without them.
-        Raises SecretNotWrittenError if it takes no write now, and SecretWriteUnknownError if it is not known
-        whether it took this one.
+        A refusal for none of the known `reasons` quotes the server only with `secrets`, which are all that
+        the body has. Raises SecretNotWrittenError if it takes no write now, and SecretWriteUnknownError if
+        it is not known whether it took this one.
         """
         doing = f"write {path} at {self.address}"
         reply = self.call(doing, "POST", path, body)
-        if reply.status == 400 and secrets is not None:
+        if reply.status == 400 and secrets is not None and not known_reason(reply, reasons):
             return f"the server answers {reply.describe(tuple(secrets))}"
-        return self.judge(doing, path, reply)
+        return self.judge(doing, path, reply, reasons)
 
-    def judge(self, doing: str, path: str, reply: Reply) -> str:
+    def judge(self, doing: str, path: str, reply: Reply, reasons: Sequence[Reason] = ()) -> str:
         """What `post` makes of the answer to a write."""
         if reply.status == 204 or (reply.status == 200 and "data" in reply.decode()):
             return ""
+        if reply.status in (400, 500) and (known := known_reason(reply, reasons)):
+            return known
         if reply.status == 400:
-            return CONFLICT if "check-and-set" in reply.errors() else "the server refuses its content (400)"
-        if reply.status == 413 or (reply.status == 500 and "too large" in reply.errors()):
-            return "it is too large for the server"
+            return "the server refuses its content (400)"
+        if reply.status == 413:
+            return TOO_LARGE
         sealed = reply.status == 503 and "sealed" in reply.errors()
         if 300 <= reply.status < 500 or sealed or is_turned_away(reply):
             raise self.refused(doing, reply, f"create and update on {path}")
@@ -173,6 +194,9 @@ class Session:
             return None
         doing = f"{capability} {path} at {self.address}"
         reply = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
+        if query and reply.status == 403:  # a policy may require a page size
+            paged = self._send(doing, "GET", f"/v1/{quote(path)}{query}&limit=max", None, writes=False)
+            reply = paged if paged.status in (200, 404) else reply
         if (unset and reply.status == 400) or (
             optional and reply.status in (403, 404) and not is_unknown_token(reply)
         ):

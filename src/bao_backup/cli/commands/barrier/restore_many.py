@@ -88,10 +88,24 @@ def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
         restore.write()
         if restore.written:
             remind_of_marks(opened, many=True)
-        outcome = f"{restore.written:,} restored" if restore.written else "nothing to restore"
+        outcome = _outcome(restore)
     if options.output != "json":
         with opened.reporter.aside():
             write_out(outcome)
+
+
+def _outcome(restore: ManyRestore) -> str:
+    """The closing line. It names all that may still differ from the backup."""
+    counts = restore.counts
+    remains = {
+        "changed at the server and not overwritten": counts[Action.CHANGED] - restore.kept,
+        "different at the server and never replaced": restore.kept,
+        "not compared": counts[Action.NOT_COMPARED],
+    }
+    notes = [f"{count:,} {what}" for what, count in remains.items() if count]
+    if restore.written:
+        return "; ".join([f"{restore.written:,} restored", *notes])
+    return "; ".join(["nothing was written", *notes]) if notes else "nothing to restore"
 
 
 def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
@@ -103,6 +117,8 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
                 print_message(printable(f"{step.action} {step.path}" + (step.note and f": {step.note}")))
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
     print_message(f"the plan: {counts}")
+    for warning in restore.warnings:
+        print_message(printable(f"warning: {warning}"))
     if restore.destructive:
         print_message(f"warning: writes that destroy something, as their notes say: {restore.destructive:,}")
     if restore.kept:
@@ -117,5 +133,6 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
 
 def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:
     head = {"server": options.server, "dryRun": options.dry_run, "counts": restore.counts}
-    head |= {"written": restore.written, "refused": restore.refused}
+    head |= {"written": restore.written, "refused": restore.refused, "heldBack": restore.held_back}
+    head |= {"warnings": [*restore.earlier_warnings, *restore.warnings]}
     print_json_list(restore.steps, name="plan", before=head)
