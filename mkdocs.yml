@@ -39,7 +39,7 @@ nav:
   - "Emergency: the cluster is gone": docs/how-to/disaster-recovery.md
   - "Emergency: most servers are gone": docs/how-to/lost-quorum.md
   - "Emergency: much data is wrong": docs/how-to/roll-back.md
-  - "Emergency: a secret is lost": docs/how-to/opening-a-backup.md
+  - "Emergency: a secret is lost": docs/how-to/restore-secrets.md
   - Start:
       - The first backup: docs/start/first-backup.md
       - On Kubernetes: docs/start/kubernetes.md
@@ -51,6 +51,7 @@ nav:
       - Several targets: docs/how-to/targets.md
       - Archive tiers: docs/how-to/archive-tiers.md
       - Drills: docs/how-to/drills.md
+      - Open a backup with its keys: docs/how-to/opening-a-backup.md
       - Browse a backup: docs/how-to/browse.md
       - The status page: docs/how-to/status-page.md
       - Report for an auditor: docs/how-to/report.md
@@ -68,6 +69,7 @@ nav:
       - Commands: docs/reference/commands.md
       - Fields of the documents: docs/reference/fields.md
       - Options of a target: docs/reference/options.md
+      - What secrets restore brings back: docs/reference/restorable.md
       - Stores: docs/reference/stores.md
       - Kubernetes: docs/reference/kubernetes-reference.md
       - What the author of a document gets: docs/reference/document-authors.md

@@ -1,4 +1,4 @@
-"""The pages on decrypting a backup and on drills, pasted block by block, with typed keys."""
+"""The pages on restoring secrets, opening a backup and drills, pasted block by block, with typed keys."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from tests.servers.program import Site
 
 pytestmark = pytest.mark.servers
 
-PAGES = [Path(__file__).parents[3] / "docs/how-to" / name for name in ("opening-a-backup.md", "drills.md")]
+HOW_TO = Path(__file__).parents[3] / "docs/how-to"
+PAGES = [HOW_TO / name for name in ("restore-secrets.md", "opening-a-backup.md", "drills.md")]
 #: What is asked before a block goes on; keys are typed twice, since the backup has a threshold of 2.
 KEYS = ("Unseal key 1 of 2", "Unseal key 2 of 2")
 CONFIRM = "? (yes/no)"
@@ -38,6 +39,7 @@ def test_the_pages(cluster: RaftCluster, site: Site, in_folder: FolderPlace, tmp
     site.describe("vault", cluster, in_folder.target(site))
     shares = rekey(cluster, 3, 2)
     assert site.backup("vault").code == 0
+    [older] = [key for key in in_folder.visible() if key.endswith(".snap")]
     cluster.ask("PUT", "secret/data/app/db", {"data": {"password": "a-mistake"}})
     cluster.ask("DELETE", "secret/metadata/app/smtp")
     cluster.ask("PUT", "secret/data/app/webhook", {"data": {"url": "newer"}})
@@ -47,6 +49,7 @@ def test_the_pages(cluster: RaftCluster, site: Site, in_folder: FolderPlace, tmp
     values = {
         "TARGET": f"file://{in_folder.path}",
         "CLUSTER": "default/vault",
+        "BACKUP": older,
         "SECRET": "secret/app/db",
         "SERVER": cluster.addresses[0],
         "SERVER_CA": str(cluster.ca_file),
@@ -56,6 +59,8 @@ def test_the_pages(cluster: RaftCluster, site: Site, in_folder: FolderPlace, tmp
     (tmp_path / "bao").symlink_to(cluster.binary)
     with Terminal(tmp_path / "work", _environment(tmp_path)) as terminal:
         for block in (block for page in PAGES for block in blocks_of(page.read_text(encoding="utf-8"))):
+            if block.text.startswith("$ "):  # an overview, whose commands the page then shows in full
+                continue
             asked = {name: value for name, value in values.items() if f"export {name}=" in block.text}
             text = with_values(block.text, asked)
             answers = list(zip(KEYS, shares[1:], strict=True)) if "--unseal-keys -" in text else []
