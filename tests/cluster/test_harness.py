@@ -308,6 +308,15 @@ def test_the_image_runs_the_program(control_plane: ControlPlane, operator_image:
     run(control_plane, job("libraries", operator_image, command=imports))
 
 
+def test_what_a_node_changes_stays_in_its_sandbox(real_node: Node) -> None:
+    """The kubelet has set a kernel parameter and made its socket, and neither in the machine's own files."""
+    setting, socket = "/proc/sys/kernel/panic", "/var/lib/kubelet/device-plugins/kubelet.sock"
+    assert real_node.sandbox.path(setting).read_text().strip() == "10"
+    assert not real_node.sandbox.path(setting).samefile(setting)
+    assert real_node.sandbox.path(socket).is_socket()
+    assert not (Path(socket).exists() and real_node.sandbox.path(socket).samefile(socket))
+
+
 def test_the_bridge_keeps_its_mac_address(real_node: Node) -> None:
     """3 is Linux's NET_ADDR_SET. Any other address follows the pods, and their ARP entries go stale."""
     assert Path(f"/sys/class/net/{real_node.network.bridge}/addr_assign_type").read_text().strip() == "3"

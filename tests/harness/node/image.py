@@ -20,6 +20,7 @@ from pathlib import Path
 from tests.harness import build
 from tests.harness.errors import HarnessError
 from tests.harness.node.image_layers import LIBRARIES, PREFIX, Layer, add_programs, python_layer
+from tests.harness.node.sandbox import sandboxed
 
 #: The image of the manager and of its runs.
 NAME = "localhost/bao-backup:test"
@@ -53,13 +54,15 @@ def build_image(output: Path, *, name: str = NAME) -> Path:
     """Build `deploy/Containerfile` with buildah, on a base of this machine's Python; gives `output`."""
     store = output.parent / "store"
     store.mkdir(parents=True, exist_ok=True)
+    scratch = output.parent / "sandbox"
+    scratch.mkdir(exist_ok=True)
     settings = output.parent / "pip.conf"
     settings.write_text(PIP, encoding="utf-8")
     base = base_image(output.parent / "python.tar")
     output.unlink(missing_ok=True)  # buildah adds to no archive
     places = {"STORE": store, "BASE_TAR": base, "PIP": settings, "OUTPUT": output}
     done = subprocess.run(
-        ["unshare", "--mount", "--propagation", "private", "sh", "-ec", BUILD],
+        sandboxed(["sh", "-ec", BUILD], scratch, [output.parent]),
         cwd=PROJECT,
         env=os.environ
         | {key: str(path) for key, path in places.items()}

@@ -21,6 +21,7 @@ from tests.harness.node import machine as node_machine
 from tests.harness.node import remains as node_remains
 from tests.harness.node.files import Places
 from tests.harness.node.network import Network
+from tests.harness.node.sandbox import Sandbox
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess, wait_until
 from tests.harness.proxies.tcp_proxy import TcpProxy
@@ -44,24 +45,12 @@ class Node(Running):
         self.address = self.network.address
         self.places = Places(folder, self.network)
         self._api_for_pods: TcpProxy | None = None
+        self.sandbox = Sandbox(folder, [self.places.state])
         # Each program finds the next one by the PATH: containerd its shim, the shim runc.
-        self._variables = {"PATH": debian.PATH}
-        self.containerd = ServerProcess(
-            "containerd",
-            ["containerd", "--config", folder / "containerd.toml"],
-            log=folder / "containerd.log",
-            variables=self._variables,
-        )
-        self.kubelet = ServerProcess(
-            "kubelet",
-            [
-                *(build.binary("kubelet"), "--config", folder / "kubelet.yaml"),
-                *("--kubeconfig", folder / "kubelet.kubeconfig", "--root-dir", self.places.kubelet),
-                *("--hostname-override", self.name, "--node-ip", self.address),
-            ],
-            log=folder / "kubelet.log",
-            variables=self._variables,
-        )
+        variables = {"PATH": debian.PATH}
+        # They get their commands when the sandbox runs.
+        self.containerd = ServerProcess("containerd", (), log=folder / "containerd.log", variables=variables)
+        self.kubelet = ServerProcess("kubelet", (), log=folder / "kubelet.log", variables=variables)
 
     @staticmethod
     def missing() -> str:
@@ -85,12 +74,25 @@ class Node(Running):
         node_files.write_network(self.places)
         node_files.write_containerd(self.places, debian.program("runc") or "runc", self._snapshotter())
         self._configure_kubelet()
+        self._start_sandbox()
         self.containerd.start()
         self.containerd.wait_ready(self._containerd_answers)
         pause = self.folder / "pause.tar"
         image.program_image(pause, name=node_files.PAUSE, program=build.binary("pause"))
         self.image_import(pause)
         self.start_kubelet()
+
+    def _start_sandbox(self) -> None:
+        self.sandbox.start()
+        folder, inside = self.folder, self.sandbox.inside
+        self.containerd.command = inside(["containerd", "--config", folder / "containerd.toml"])
+        self.kubelet.command = inside(
+            [
+                *(build.binary("kubelet"), "--config", folder / "kubelet.yaml"),
+                *("--kubeconfig", folder / "kubelet.kubeconfig", "--root-dir", self.places.kubelet),
+                *("--hostname-override", self.name, "--node-ip", self.address),
+            ]
+        )
 
     def _make_bridge(self) -> None:
         """Create the bridge before the kubelet, which refuses an address that no interface has."""
@@ -123,6 +125,7 @@ class Node(Running):
         self.kubelet.stop(grace=5)
         node_remains.kill_containers(self.network)
         self.containerd.stop()
+        self.sandbox.stop()
         if self._api_for_pods:
             self._api_for_pods.stop()
         if (self.places.state / node_remains.OWNER).exists():

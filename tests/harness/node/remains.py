@@ -1,7 +1,7 @@
-"""Removes what is left of a node: its containers, mounts, sockets and bridge.
+"""Removes what is left of a node: its containers, cgroups, sockets and bridge.
 
-containerd's shims and the mounts outlive a killed run; the next run with the same network removes them before
-it starts.
+containerd's shims outlive a killed run; the next run with the same network removes them before it starts.
+The node's mounts are in its sandbox, and end with its last process.
 """
 
 from __future__ import annotations
@@ -15,12 +15,13 @@ import time
 from pathlib import Path
 
 from tests.harness.debian import program
-from tests.harness.errors import HarnessError
 from tests.harness.node.network import Network
 from tests.harness.process import children_of
 
 #: In the network's state: the folder of the node that is, or was, on it.
 OWNER = "folder"
+#: The parent of the containers' cgroups.
+_CGROUP = "k8s.io"
 
 
 def clear(network: Network) -> None:
@@ -28,16 +29,10 @@ def clear(network: Network) -> None:
     owner = network.state / OWNER
     folder = Path(owner.read_text(encoding="utf-8")) if owner.exists() else None
     kill_containers(network)
-    places = [network.state, *([folder] if folder else [])]
-    for mount in _mounts_below(places):
-        subprocess.run(["umount", "--lazy", mount], check=False, capture_output=True)
-    still = _mounts_below(places)
-    if still:
-        raise HarnessError(f"{still[0]} cannot be unmounted, so nothing there is removed")
+    _remove_cgroups()
     if folder:
         for name in ("kubelet", "containerd"):
             shutil.rmtree(folder / name, ignore_errors=True)
-        _remove_links(folder)
     if (Path("/sys/class/net") / network.bridge).exists():
         subprocess.run([program("ip") or "ip", "link", "delete", network.bridge], check=False)
     shutil.rmtree(network.state, ignore_errors=True)
@@ -74,16 +69,10 @@ def _kill(pid: int) -> None:
         os.kill(pid, signal.SIGKILL)
 
 
-def _mounts_below(folders: list[Path]) -> list[str]:
-    """The mounts in these folders, the innermost first."""
-    lines = Path("/proc/self/mounts").read_text(encoding="utf-8").splitlines()
-    # Spaces in a path are written as in octal: https://man7.org/linux/man-pages/man5/fstab.5.html
-    points = [line.split()[1].replace("\\040", " ") for line in lines]
-    return [point for point in reversed(points) if any(Path(point).is_relative_to(each) for each in folders)]
-
-
-def _remove_links(folder: Path) -> None:
-    """Remove the kubelet's links to its containers' logs, which it creates in a system folder."""
-    for link in Path("/var/log/containers").glob("*.log"):
-        if link.is_symlink() and Path(link.readlink()).is_relative_to(folder):
-            link.unlink(missing_ok=True)
+def _remove_cgroups() -> None:
+    """Remove containerd's empty cgroups. Linux refuses to remove one that another node's container is in."""
+    root = Path("/sys/fs/cgroup")
+    for parent in (root / _CGROUP, *root.glob(f"*/{_CGROUP}")):
+        for group in (*parent.glob("*/"), parent):
+            with contextlib.suppress(OSError):
+                group.rmdir()

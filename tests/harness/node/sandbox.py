@@ -1,0 +1,44 @@
+"""A mount namespace that keeps what a node's programs write away from the machine, however they end."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from tests.harness import debian
+from tests.harness.process import ServerProcess
+
+_SCRIPT = Path(__file__).with_name("sandbox.sh")
+
+
+def sandboxed(command: Sequence[str], scratch: Path, shared: Sequence[Path] = ()) -> list[str]:
+    """The command in a sandbox of its own. `scratch` is an empty folder; writes to `shared` are real."""
+    namespace = ("unshare", "--mount", "--propagation", "private")
+    return [*namespace, "sh", str(_SCRIPT), str(scratch), *map(str, shared), "--", *command]
+
+
+class Sandbox(ServerProcess):
+    """A sandbox that several programs share: containerd must see the volumes that the kubelet mounts."""
+
+    def __init__(self, folder: Path, shared: Sequence[Path]) -> None:
+        self._scratch = folder / "sandbox"
+        super().__init__(
+            "the sandbox",
+            sandboxed(["sleep", "infinity"], self._scratch, [folder, *shared]),
+            log=folder / "sandbox.log",
+            variables={"PATH": debian.PATH},
+        )
+
+    def start(self) -> None:
+        """Returns when programs can enter it."""
+        self._scratch.mkdir(parents=True, exist_ok=True)
+        super().start()
+        self.wait_ready(lambda: Path(f"/proc/{self.pid}/comm").read_text(encoding="ascii") == "sleep\n")
+
+    def inside(self, command: Sequence[str | Path]) -> list[str]:
+        """The command that runs this one in the sandbox."""
+        return ["nsenter", f"--mount=/proc/{self.pid}/ns/mnt", "--", *map(str, command)]
+
+    def path(self, path: str) -> Path:
+        """Where the machine can read a file as the sandbox has it."""
+        return Path(f"/proc/{self.pid}/root{path}")
