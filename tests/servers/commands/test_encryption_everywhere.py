@@ -16,6 +16,7 @@ import pytest
 from tests.cli.world import World
 from tests.harness.age import age, person
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.empty_servers import empty_servers
 from tests.harness.openbao.server_program import OPENBAO, program
 
 from bao_backup import api
@@ -128,6 +129,8 @@ def words_for(name, past, world, key):
     }
     if name == "secrets restore":
         options |= server_options(past)
+    elif name == "restore":
+        del options["--unseal-keys"]  # only --init takes them
     elif name in WRITERS:
         options["--into"] = [(world.folder / "elsewhere").as_uri()]
     return [*name.split(), *arguments, *supported(command, options)]
@@ -230,11 +233,17 @@ def test_the_api_has_no_other_operations():
 @pytest.mark.parametrize(
     ("name", "kind"), [*((name, "encrypted") for name in methods_of(api.Catalogue)), ("restore", "plain")]
 )
-def test_each_operation_of_a_catalogue(name, kind, past, world):
+def test_each_operation_of_a_catalogue(name, kind, past, world, authority):
     """The second catalogue of `copy` names no recipients."""
     catalogue = call(api.open_catalogue, past, world, "")
     into = api.open_catalogue((world.folder / "elsewhere").as_uri(), "prod")
-    result = call(getattr(catalogue, name), past, world, getattr(past, kind), into=into)
+    with contextlib.ExitStack() as stack:
+        more = {"into": into}
+        if name == "initialize":
+            new = stack.enter_context(empty_servers(world.folder / "new", OPENBAO, authority))
+            server = api.Server(tuple(new.addresses), ca_file=new.ca_file)
+            more |= {"server": server, "unseal_keys": past.folder / "keys"}
+        result = call(getattr(catalogue, name), past, world, getattr(past, kind), **more)
     if isinstance(result, api.History):
         assert (len(list(result.changes)), list(result.not_opened)) == (1, [])
     elif isinstance(result, api.CheckReport):

@@ -1,36 +1,20 @@
 """`restore --init` into real servers that are not initialised."""
 
 import signal
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
-from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.empty_servers import empty_servers
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, SEALED, STANDBY
 from tests.harness.openbao.seals import static_seal, transit_seal
-from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
+from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT
 from tests.harness.process import wait_until
 from tests.servers.program import Site, Witness
 
 from bao_backup import api
 
 KEPT = {"password": "kept"}
-
-
-@contextmanager
-def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True):
-    """Running servers that are not initialised, with TLS."""
-    cluster = RaftCluster(folder, program(name), count=count, authority=authority, seal=seal)
-    try:
-        for node in cluster.nodes:
-            if not retry_join:
-                node.configure([], ("127.0.0.1",))
-            node.process.start()
-        for node in cluster.nodes:
-            wait_until("a new server", lambda node=node: node.health() == NOT_INITIALISED, seconds=60)
-        yield cluster
-    finally:
-        cluster.stop()
 
 
 def lose_cluster(folder, name, authority, seal=""):

@@ -1,0 +1,24 @@
+"""New servers, as after the loss of a cluster."""
+
+from contextlib import contextmanager
+
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.node import NOT_INITIALISED
+from tests.harness.openbao.server_program import program
+from tests.harness.process import wait_until
+
+
+@contextmanager
+def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True):
+    """Running servers that are not initialised, with TLS."""
+    cluster = RaftCluster(folder, program(name), count=count, authority=authority, seal=seal)
+    try:
+        for node in cluster.nodes:
+            if not retry_join:
+                node.configure([], ("127.0.0.1",))
+            node.process.start()
+        for node in cluster.nodes:
+            wait_until("a new server", lambda node=node: node.health() == NOT_INITIALISED, seconds=60)
+        yield cluster
+    finally:
+        cluster.stop()
