@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import chain
 from pathlib import Path
@@ -19,6 +19,7 @@ from bao_backup.adapters.openbao.recovery.kind import Kind, Part
 from bao_backup.adapters.openbao.recovery.logins import folders_of
 from bao_backup.adapters.openbao.recovery.roles import find_method
 from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.barrier.mounts import Mount, decompress
@@ -48,6 +49,7 @@ from bao_backup.flows.barrier.secrets import read_folder, read_records
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.ports.recovery import Destination
+from bao_backup.ports.temporary import TemporarySetting
 
 _GONE = "the backup's server lists it, and does not return it"
 
@@ -79,6 +81,8 @@ class Backup:
     binary: Path | None
     stack: ExitStack
     warn: Callable[[str], None]
+    #: Those of the mounts whose branches were made.
+    temporary: list[TemporarySetting] = field(default_factory=list)
 
     @cached_property
     def served(self) -> Session:
@@ -143,6 +147,11 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
     )
     engine = _checked(stored, find_engine(session, place, {mount.type}, mount.type))
     parts, inner = kind.parts(session, engine), place.path.removeprefix(engine)
+    for flag in (part for part in parts if isinstance(part, TemporaryFlag)):
+        # One item is written as fast as the flag, and must not end the protection of an unfinished mount.
+        if selection.recursive or selection.enable or not flag.protects:
+            flag.attach(stored)
+            stored.backup.temporary.append(flag)
     if not name:
         if inner:
             raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"write {engine}")

@@ -169,6 +169,7 @@ class ItemRestore:
                 whole_folder=request.recursive,
                 only=only,
                 force=request.overwrite,
+                temporary=backup.temporary,
             )
         return restore
 

@@ -1,6 +1,7 @@
 """Transit keys of real servers: each restored one is used."""
 
 import json
+import re
 import time
 from base64 import b64decode, b64encode
 
@@ -77,7 +78,7 @@ def test_a_disabled_engine_comes_back(site):
     assert "the token lacks update on cards/restore/ed" in refused.err
     assert "cards/" not in site.read("sys/mounts")
 
-    site.use_token(RIGHTS | enabling)
+    site.use_token(RIGHTS | enabling | {"cards/verify/*": ["update"]})
     done = site.restore("cards/", "-r", "--enable", *JSON)
     paths = [
         "sys/mounts/cards",
@@ -131,7 +132,9 @@ def test_another_key_of_the_same_second(site):
     assert [plan.plan[f"cards/keys/{name}"] for name in same] == ["unchanged"] * 3, plan.notes
     assert "not known" not in plan.out
     site.use_token(RIGHTS)
-    note = site.restore("cards/keys/", "-r", "--dry-run", *JSON).notes["cards/keys/anew"]
+    plan = site.restore("cards/keys/", "-r", "--dry-run", *JSON)
+    note = plan.notes["cards/keys/anew"]
+    assert set(plan.plan.values()) == {"not compared"}
     assert ("not known" in note, "update on cards/verify/anew" in note) == (True, True)
 
 
@@ -150,16 +153,17 @@ def test_a_key_is_never_replaced(site):
 
     assert site.restore("cards/keys/lost").code == 0
     plan = site.restore("cards/keys/", "-r", *JSON)
-    actions = {"lost": "unchanged", "anew": "changed", "rotated": "unchanged"}
-    assert (plan.code, plan.plan) == (0, {f"cards/keys/{name}": each for name, each in actions.items()})
+    actions = {"lost": "not compared", "anew": "changed", "rotated": "not compared"}
+    assert (plan.code, plan.plan) == (1, {f"cards/keys/{name}": each for name, each in actions.items()})
     assert "--overwrite" not in plan.err
-    for arguments in (("cards/keys/anew",), ("cards/", "-r", "--overwrite")):
+    for arguments in (("cards/keys/anew",), ("cards/", "-r"), ("cards/", "-r", "--overwrite")):
         refused = site.restore(*arguments)
         assert (refused.code, "another key of this name" in refused.err) == (1, True), refused.err
-    assert site.restore("cards/keys/anew", "--into", "cards/keys/anew-old").code == 0
+    advice = re.search(r"beside it, restore (\S+ --into [\w/-]+)", refused.err)[1]
+    assert site.restore(*advice.split()).code == 0
     assert decrypts(site, "lost", old["lost"])
     assert decrypts(site, "anew", new)
-    assert decrypts(site, "anew-old", old["anew"])
+    assert decrypts(site, "anew-restored", old["anew"])
 
     for arguments, why in {
         "cards/keys/none": "the backup has nothing there",

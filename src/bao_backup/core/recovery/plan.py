@@ -47,6 +47,8 @@ class Found(msgspec.Struct, frozen=True, array_like=True):
     replaceable: bool = False
     #: As that of an item.
     plan_warning: str = ""
+    #: Whether what is kept has taken the name of the backup's item. Then every restore of it fails.
+    displaced: bool = False
 
 
 class Right(NamedTuple):

@@ -6,7 +6,7 @@ A restore keeps no state. After any interruption, the next plan holds what is le
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, islice
 
 import msgspec
@@ -16,13 +16,15 @@ from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.dependencies import Failures
 from bao_backup.core.recovery.item import Item
-from bao_backup.core.recovery.plan import Action, Found, Presence, Step, decide
+from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Presence, Step, decide
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.barrier.spill import Repeatable, Sorter
 from bao_backup.flows.recovery.one import write_unless_changed
 from bao_backup.flows.recovery.parallel import in_parallel
+from bao_backup.flows.recovery.temporary import TemporarySettings
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports.recovery import Destination
+from bao_backup.ports.temporary import TemporarySetting
 
 #: Rights in one question to the server.
 _RIGHTS_AT_ONCE = 500
@@ -78,6 +80,7 @@ class ManyRestore:
         self.incomplete = ""
         self.kept = 0
         self._failures = Failures()
+        self._temporary = TemporarySettings((), context.cancellation, self._warn_at_once)
         self._held = 0
         #: The first item that was to be overwritten, and never is.
         self._not_replaced = ""
@@ -101,12 +104,15 @@ class ManyRestore:
         whole_folder: bool = True,
         only: str = "",
         force: bool = False,
+        temporary: Sequence[TemporarySetting] = (),
     ) -> None:
         """Compare each item with the server. `whole_folder`: also find what only the server has.
 
         With `only`, no other item than that of this name, in any case, is overwritten. `force`: see `decide`.
+        `temporary`: the settings that the mounts have only during the writes.
         """
         compared = 0
+        self._temporary = TemporarySettings(temporary, self._context.cancellation, self._warn_at_once)
 
         def take(item: Item, found: Found | None) -> None:
             nonlocal compared
@@ -122,12 +128,13 @@ class ManyRestore:
                 self._failures.add(item, self._destination.path(item.name))
             elif action.writes:
                 self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
+                self._temporary.expect(self._destination.path(item.name), item.stage)
             elif action is Action.NOT_COMPARED:
                 if found is not None and found.replaceable and len(self.replaceable) < _KEPT:
                     self.replaceable.append(self._destination.path(item.name))
             elif found is not None and found.presence is Presence.KEPT:
                 self.kept += 1
-                if replaces and not self._not_replaced:
+                if (replaces or found.displaced) and not self._not_replaced:
                     self._not_replaced = f"{self._destination.path(item.name)}: {found.note}"
             compared += 1
             self._report(f"{compared:,} compared with the server")
@@ -137,6 +144,7 @@ class ManyRestore:
         for name in self._destination.names() if whole_folder else ():
             cancellation.raise_if_cancelled()
             self._rows.add(name.encode(), b"")
+        self._warn(*self._temporary.plan())
         self.counts |= Counter(row.action for _, row in self._each_row())
 
     @property
@@ -171,9 +179,11 @@ class ManyRestore:
         Raises SecretNotWrittenError at the end if an item that was alive in the backup is left out.
         """
         try:
-            for _, stage in groupby(self._each_write(), lambda write: write[0].stage):
-                writes = (write for write in stage if not self._hold_back(*write))
-                in_parallel(self._write, writes, self._count, self._context.cancellation)
+            with self._temporary.writing():
+                for stage, planned in groupby(self._each_write(), lambda write: write[0].stage):
+                    self._temporary.begin_stage(stage)
+                    writes = (write for write in planned if not self._hold_back(*write))
+                    in_parallel(self._write, writes, self._count, self._context.cancellation)
         except BaoBackupError as error:
             hint = f"{self._done}; {_AGAIN}"
             raise type(error)(error.doing, error.why, hint=hint) from None
@@ -204,6 +214,10 @@ class ManyRestore:
     def _warn(self, *warnings: str) -> None:
         self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
 
+    def _warn_at_once(self, text: str) -> None:
+        self._warn(text)
+        self._context.reporter.report(f"warning: {printable(text)}")
+
     def _hold_back(self, item: Item, found: Found) -> bool:
         """Returns whether the item depends on one that is not restored, and then lists it."""
         if not (cause := self._failures.holding_back(item)):
@@ -230,6 +244,8 @@ class ManyRestore:
                 self.refused.append(_unwritten(found, path, refusal))
         else:
             self.written += 1
+        if not refusal or refusal.startswith(CONFLICT):
+            self._temporary.count_done(self._destination.path(write[0].name))
         self._report(self._done)
 
     def _each_row(self) -> Iterator[tuple[str, _Row]]:

@@ -1,22 +1,38 @@
 """Transit keys (https://openbao.org/api-docs/secret/transit/).
 
-`transit/restore` takes a key's two records as they are stored. So no flag is ever loosened for an export.
+`transit/restore` takes a key's two records as they are stored, so no flag is ever loosened for an export.
+Only the number of the key's type may need a translation.
 """
 
 from __future__ import annotations
 
 import hmac
+import shlex
 from base64 import b64encode
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import cached_property
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.recovery.kind import Kind, Part, Setting, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.recovery.kind import Kind, Part, Setting, StoredEngine
 from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
+from bao_backup.core.products import product_of_server
+from bao_backup.core.recovery.fields import UPGRADE, unknown_form
 from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.recovery.transit import (
+    KDFS,
+    KeyRecord,
+    KeyVersion,
+    is_portable,
+    type_number,
+    unknown_value,
+    why_unsupported,
+)
 
 #: What the record and the API both call the same.
 _FLAGS = (
@@ -26,40 +42,19 @@ _FLAGS = (
     "min_decryption_version",
     "min_encryption_version",
 )
+#: What decides how the key works, by the API's names.
+_USE = ("type", "derived", "kdf", "convergent_encryption", "soft_deleted")
+_ANOTHER = "the server has another key of this name"
 #: The engine stores its own key for imports among the others.
 _WRAPPING = "import/"
-_BESIDE = "a key is never replaced: --into restores the backup's beside it"
 #: The text whose HMAC tells keys apart. Each version of each type has a random key for HMACs.
 _PROBE = b"bao-backup: is this the same key?"
-
-
-class _Version(msgspec.Struct):
-    time: datetime
-    creation_time: int
-    hmac_key: bytes | None = None
-
-    @property
-    def created(self) -> int:
-        """In seconds since 1970. Old versions have only the number."""
-        return self.creation_time or int(self.time.timestamp())
-
-
-class _Policy(msgspec.Struct):
-    """What is checked of a key's record."""
-
-    type: int
-    keys: dict[int, _Version]
-    latest_version: int
-    archive_version: int
-    min_available_version: int = 0
-    auto_rotate_period: int = 0
-    soft_deleted: bool = False
 
 
 class _Archive(msgspec.Struct):
     """All versions from the lowest available one. Before a trim, an empty version 0 comes first."""
 
-    keys: list[_Version]
+    keys: list[KeyVersion]
 
 
 class Keys(Part):
@@ -69,7 +64,7 @@ class Keys(Part):
         """Join the two records of each key."""
         if name is not None:
             if not name.startswith(_WRAPPING) and (policy := backup.record(f"policy/{name}")) is not None:
-                yield _item(name, policy, backup.record(f"archive/{name}") or b"")
+                yield self._item(backup, name, policy, backup.record(f"archive/{name}") or b"")
             return
         archives = backup.records("archive/")
         archive = next(archives, None)
@@ -77,37 +72,45 @@ class Keys(Part):
             while archive is not None and archive[0] < each:
                 archive = next(archives, None)
             if not each.startswith(_WRAPPING):
-                yield _item(each, policy, archive[1] if archive is not None and archive[0] == each else b"")
+                versions = archive[1] if archive is not None and archive[0] == each else b""
+                yield self._item(backup, each, policy, versions)
 
     def look(self, item: Item) -> Found:
-        """Compare the times of the versions, and then the newest one that both have."""
-        key, ours = self._session.read(self.path(item.name)), item.settings
+        """Compare the types and the times of the versions, and then the newest one that both have."""
+        key, ours, path = self._session.read(self.path(item.name)), item.settings, self.path(item.name)
         if key is None:
             return Found(Presence.MISSING)
         theirs = {number: _created(version) for number, version in (key.get("keys") or {}).items()}
         shared = theirs.keys() & ours["created"].keys()
-        if key.get("soft_deleted") and not ours["soft_deleted"]:
-            why = f"the server's key is soft-deleted: write to {self.path(item.name)}/soft-delete-restore"
+        trimmed = False
+        if key.get("type") != ours["type"]:
+            why = f"{_ANOTHER}, of the type {key.get('type')} instead of {ours['type']}"
         elif any(theirs[number] != ours["created"][number] for number in shared):
-            why = f"the server has another key of this name; {_BESIDE}"
+            why = _ANOTHER
+        elif key.get("soft_deleted") and not ours["soft_deleted"]:
+            return Found(
+                Presence.KEPT, note=f"the server's key is soft-deleted: write to {path}/soft-delete-restore"
+            )
         elif key.get("latest_version", 0) < ours["latest_version"]:
-            why = f"the server's key lacks the backup's version {ours['latest_version']}; {_BESIDE}"
-        elif key.get("min_available_version", 0) > max(1, ours["min_available_version"]):
-            why = f"the server has trimmed the versions below {key['min_available_version']}; {_BESIDE}"
+            why = f"the server's key lacks the backup's version {ours['latest_version']}"
         elif (same := self._verifies(item, max(shared or ours["created"], key=int, default=""))) is False:
-            why = f"the server has another key of this name; {_BESIDE}"
-        elif not (shared or same):  # a key of the type hmac never shows its versions
-            why = f"the server shows none of the backup's versions, so it may be another key; {_BESIDE}"
+            why = _ANOTHER
+        elif trimmed := key.get("min_available_version", 0) > max(1, ours["min_available_version"]):
+            why = f"the server has trimmed the versions below {key['min_available_version']}"
         else:
             flags = [name for name in _FLAGS if key.get(name) != ours[name]]
             notes = [f"the server keeps its other {', '.join(flags)}"] if flags else []
-            if same is None:
+            if same is None and theirs and not shared:  # a key of the type hmac never shows its versions
+                notes.append("the server shows none of the backup's versions, so it may be another key")
+            elif same is None:
                 notes.append(
-                    "not known to be the same key: only its times are equal, to the second; "
+                    "not known to be the same key: the server returns no key material; "
                     f"comparing it takes update on {self._engine}verify/{item.name}"
                 )
-            return Found(Presence.SAME, note="; ".join(notes))
-        return Found(Presence.KEPT, note=why)
+            return Found(Presence.SAME if same else Presence.NOT_COMPARED, note="; ".join(notes))
+        options = shlex.join([ours["source"], "--into", f"{path}-restored"])
+        advice = f"a key is never replaced; to get the backup's beside it, restore {options}"
+        return Found(Presence.KEPT, note=f"{why}; {advice}", displaced=not trimmed)
 
     def _verifies(self, item: Item, version: str) -> bool | None:
         """Whether the server accepts an HMAC by the backup's key. None if it does not say."""
@@ -130,35 +133,89 @@ class Keys(Part):
         path = f"{self._engine}restore/{item.name}"
         doing = f"write {path} at {self._session.address}"
         reply = self._session.call(doing, "POST", path, item.data)
-        return CONFLICT if "already exists" in reply.errors() else self._session.judge(doing, path, reply)
+        if "already exists" in reply.errors():
+            return f"{CONFLICT}; {self.look(item).note}".removesuffix("; ")
+        return self._session.judge(doing, path, reply) or self._read_back(item)
+
+    def _read_back(self, item: Item) -> str:
+        key = self._session.read(self.path(item.name)) or {}
+        expected = {name: item.settings[name] for name in (*_FLAGS, *_USE)}
+        changed = [name for name, value in expected.items() if (key.get(name) or None) != (value or None)]
+        if changed:
+            return (
+                f"the server has stored it with other {', '.join(changed)}; delete it before a client uses it"
+            )
+        return ""
+
+    @cached_property
+    def _server(self) -> tuple[str, str]:
+        """The server's product and version. Both are empty if it does not say."""
+        health = self._session.call(f"read sys/health at {self._session.address}", "GET", "sys/health")
+        fields = health.decode()
+        version = str(fields.get("version") or "")
+        return product_of_server(version, fields), version
+
+    def _item(self, backup: StoredEngine, name: str, policy: bytes, archive: bytes) -> Item:
+        try:
+            key = msgspec.json.decode(policy, type=KeyRecord)
+            versions = msgspec.json.decode(archive, type=_Archive)
+            fields = msgspec.json.decode(policy, type=dict[str, msgspec.Raw])  # keys have huge numbers
+            settings = {flag: msgspec.json.decode(fields[flag]) for flag in _FLAGS}
+        except (msgspec.DecodeError, KeyError):
+            return unknown_form(name)
+        every = dict(enumerate(versions.keys, key.min_available_version)) | key.keys
+        if key.archive_version != key.latest_version or key.latest_version not in every:
+            return unknown_form(name)
+        if unknown := unknown_value(key):
+            return Item(name, absent=f"{unknown} is unknown; {UPGRADE}", left_out=True)
+        if not is_portable(key):
+            if why := why_unsupported(key, *self._server):
+                return Item(name, absent=why, left_out=True)
+            fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, self._server[0]))
+        blob = b'{"policy":%b,"archived_keys":%b}' % (msgspec.json.encode(fields), archive)
+        settings |= _settings(key, every) | {"source": backup.mount.full_path + self.prefix + name}
+        notes = [f"up to version {key.latest_version}: data of a later rotation stays unreadable"]
+        notes += ["the server rotates it as soon as that is due"] if key.auto_rotate_period else []
+        notes += ["it is soft-deleted, as in the backup"] if key.soft_deleted else []
+        return Item(name, {"backup": b64encode(blob).decode()}, settings, note="; ".join(notes))
 
 
-def _item(name: str, policy: bytes, archive: bytes) -> Item:
-    try:
-        key, versions = msgspec.json.decode(policy, type=_Policy), msgspec.json.decode(archive, type=_Archive)
-        flags = msgspec.json.decode(policy, type=dict[str, msgspec.Raw])
-        settings = {flag: msgspec.json.decode(flags[flag]) for flag in _FLAGS}
-    except (msgspec.DecodeError, KeyError):
-        return unknown_form(name)
-    every = dict(enumerate(versions.keys, key.min_available_version)) | key.keys
-    if key.archive_version != key.latest_version or key.latest_version not in every:
-        return unknown_form(name)
-    settings |= {
-        "created": {str(number): version.created for number, version in every.items() if number},
+class KeysConfig(TemporaryFlag, Setting):
+    """`config/keys`. Without `disable_upsert`, an encryption under a missing name creates a new key."""
+
+    flag, covered, protects = "disable_upsert", "keys/", True
+    first_stage = Stage.MOUNT
+    without = (
+        "an application that encrypts meanwhile can create a new key under an old name, which then keeps the "
+        "backup's key out; stop such applications first"
+    )
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
+        """Upserts are allowed only after the keys are back."""
+        for item in super().load(backup, name):
+            allows_upserts = not (item.absent or item.data.get(self.flag))
+            yield replace(item, stage=Stage.ITEM + 1) if allows_upserts else item
+
+
+def _settings(key: KeyRecord, versions: Mapping[int, KeyVersion]) -> dict[str, Any]:
+    """What the server's key is compared with."""
+    return {
+        "created": {str(number): version.created for number, version in versions.items() if number},
         "hmacs": {
-            str(number): f"vault:v{number}:{b64encode(hmac.digest(each.hmac_key, _PROBE, 'sha256')).decode()}"
-            for number, each in every.items()
-            if each.hmac_key
+            str(
+                number
+            ): f"vault:v{number}:{b64encode(hmac.digest(version.hmac_key, _PROBE, 'sha256')).decode()}"
+            for number, version in versions.items()
+            if version.hmac_key
         },
         "latest_version": key.latest_version,
         "min_available_version": key.min_available_version,
-        "soft_deleted": key.soft_deleted,
+        "type": key.type_name,
+        "derived": key.derived,
+        "kdf": KDFS[key.kdf] if key.derived else "",
+        "convergent_encryption": key.convergent_encryption,
+        "soft_deleted": bool(key.soft_deleted),
     }
-    notes = [f"up to version {key.latest_version}: data of a later rotation stays unreadable"]
-    notes += ["the server rotates it as soon as that is due"] if key.auto_rotate_period else []
-    notes += ["it is soft-deleted, as in the backup"] if key.soft_deleted else []
-    blob = b64encode(b'{"policy":%b,"archived_keys":%b}' % (policy, archive)).decode()
-    return Item(name, {"backup": blob}, settings, note="; ".join(notes))
 
 
 def _created(version: Any) -> int | None:
@@ -171,7 +228,7 @@ def _created(version: Any) -> int | None:
 def _parts(session: Session, engine: str) -> Sequence[Part]:
     cache = Setting(session, engine, "cache-config", record="config/cache")
     cache.stage = Stage.ITEM  # no key depends on it
-    return Keys(session, engine, "keys/"), Setting(session, engine, "config/keys"), cache
+    return Keys(session, engine, "keys/"), KeysConfig(session, engine, "config/keys"), cache
 
 
 TRANSIT = Kind(

@@ -1,0 +1,126 @@
+"""Translates the numbered fields of a transit key's record between Vault and OpenBao.
+
+`transit/restore` checks none of them: a server takes each number by its own table. The tables are those of
+`sdk/helper/keysutil/policy.go` in each product.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+import msgspec
+
+from bao_backup.core.products import OPENBAO, VAULT
+from bao_backup.core.snapshot.inventory import version_order
+
+_COMMON_TYPES = (
+    *("aes256-gcm96", "ecdsa-p256", "ed25519", "rsa-2048", "rsa-4096"),
+    *("chacha20-poly1305", "ecdsa-p384", "ecdsa-p521", "aes128-gcm96", "rsa-3072"),
+)
+_ENTERPRISE_TYPES = (
+    *("aes128-cmac", "aes256-cmac", "ml-dsa", "hybrid"),
+    *("aes192-cmac", "slh-dsa", "aes128-cbc", "aes256-cbc"),
+)
+_MLDSA_TYPES = ("mldsa-44", "mldsa-65", "mldsa-87")
+#: Product -> stored number -> name. OpenBao removed `managed_key`, which shifted the later numbers.
+KEY_TYPES: Mapping[str, Mapping[int, str]] = {
+    VAULT: dict(enumerate((*_COMMON_TYPES, "managed_key", "hmac", *_ENTERPRISE_TYPES))),
+    OPENBAO: dict(enumerate((*_COMMON_TYPES, "hmac", "xchacha20-poly1305", *_MLDSA_TYPES)))
+    | {10000: "external-key"},
+}
+#: The types that OpenBao has only from this version on. "-0" sorts before each of its previews.
+_OPENBAO_SINCE = dict.fromkeys((*_MLDSA_TYPES, "external-key"), "2.7.0-0")
+#: Both products number these alike.
+KDFS = {0: "hmac-sha256-counter", 1: "hkdf_sha256"}
+#: -1 and 0 leave the choice to another field. OpenBao refuses to use the versions before the current one.
+_OLD_CONVERGENT, _CONVERGENT = {1, 2}, {-1, 0, 1, 2, 3}
+
+
+class KeyVersion(msgspec.Struct):
+    """What is checked of one version of a key."""
+
+    time: datetime
+    creation_time: int
+    hmac_key: bytes | None = None
+    convergent_version: int = 0
+
+    @property
+    def created(self) -> int:
+        """In seconds since 1970. Old versions have only the number."""
+        return self.creation_time or int(self.time.timestamp())
+
+
+class KeyRecord(msgspec.Struct):
+    """What is checked of a key's record, which the servers call its policy."""
+
+    type: int
+    keys: dict[int, KeyVersion]
+    latest_version: int
+    archive_version: int
+    min_available_version: int = 0
+    auto_rotate_period: int = 0
+    key_size: int = 0
+    derived: bool = False
+    kdf: int = 0
+    convergent_encryption: bool = False
+    convergent_version: int = 0
+    #: Only OpenBao stores it.
+    soft_deleted: bool | None = None
+
+    @property
+    def product(self) -> str:
+        """The product that wrote it. After a migration in place, OpenBao's storage has records of both."""
+        if self.soft_deleted is not None:
+            return OPENBAO
+        # OpenBao's first versions had no such field. Only an HMAC key has a size.
+        return OPENBAO if (self.type, bool(self.key_size)) in ((10, True), (11, False)) else VAULT
+
+    @property
+    def type_name(self) -> str:
+        """As the API calls it. Empty for an unknown number."""
+        return KEY_TYPES[self.product].get(self.type, "")
+
+    @property
+    def convergent_versions(self) -> set[int]:
+        """The schemes of convergent encryption that it and its versions name."""
+        versions = {self.convergent_version, *(version.convergent_version for version in self.keys.values())}
+        return versions if self.convergent_encryption else set()
+
+
+def unknown_value(key: KeyRecord) -> str:
+    """The first field with a number that is not known, such as "key type 99". Empty if there is none."""
+    if not key.type_name:
+        return f"{key.product}'s key type {key.type}"
+    if key.derived and key.kdf not in KDFS:
+        return f"key derivation function {key.kdf}"
+    unknown = key.convergent_versions - _CONVERGENT
+    return f"version {max(unknown)} of convergent encryption" if unknown else ""
+
+
+def is_portable(key: KeyRecord) -> bool:
+    """Whether every server takes the record as it is."""
+    old_scheme = key.convergent_versions & _OLD_CONVERGENT
+    return key.type_name in _COMMON_TYPES and not (key.soft_deleted or old_scheme)
+
+
+def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
+    """Why a server would make something else of the key. Empty if it can hold it."""
+    name, server = key.type_name, f"{product} {version}".strip()
+    if not product:
+        return f"Vault and OpenBao store {name} keys differently, and sys/health does not tell which this is"
+    too_old = product == OPENBAO and version_order(version) < version_order(_OPENBAO_SINCE.get(name, ""))
+    if name not in KEY_TYPES[product].values() or too_old:
+        return f"{server} has no keys of the type {name}; restore it into a server like the backup's"
+    if name in ("managed_key", *_ENTERPRISE_TYPES) and "+ent" not in version:
+        return f"only Vault Enterprise has keys of the type {name}; restore it there"
+    if key.soft_deleted and product == VAULT:
+        return "it is soft-deleted, and Vault would let clients use it; restore it into OpenBao"
+    if product == OPENBAO != key.product and (old := key.convergent_versions & _OLD_CONVERGENT):
+        return f"OpenBao refuses version {min(old)} of convergent encryption; restore it into Vault"
+    return ""
+
+
+def type_number(name: str, product: str) -> int:
+    """The number under which a product stores a type that it has."""
+    return next(number for number, known in KEY_TYPES[product].items() if known == name)
