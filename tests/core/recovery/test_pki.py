@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from bao_backup.core.recovery.fields import UnknownFieldsError
 from bao_backup.core.recovery.pki import CONFIGS, issuer_fields, role_fields
 
 ROLE = {"ttl": "", "ttl_duration": 3 * 10**9, "generate_lease": False, "require_cn": True}
@@ -18,17 +19,10 @@ def decoded(decode, fields):
 @pytest.mark.parametrize(
     ("decode", "record", "change"),
     [
-        (role_fields, ROLE, {"denied_domains": ["a.test"]}),
-        (role_fields, ROLE, {"ttl": "72h"}),
         (role_fields, ROLE, {"ttl_duration": "3s"}),
         (role_fields, ROLE, {"generate_lease": None}),
         (role_fields, ROLE, {"allowed_ip_sans_cidr": ["10.0.0.0/8"]}),
-        (issuer_fields, ISSUER, {"usage": 16}),
-        (issuer_fields, ISSUER, {"not_after_behavior": 9}),
-        (issuer_fields, ISSUER, {"revocation_signature_algorithm": 99}),
-        (issuer_fields, ISSUER, {"aia_uris": {"other": ["http://a.test"]}}),
         (issuer_fields, ISSUER, {"certificate": None}),
-        (CONFIGS["config/acme"].decode, {"enabled": True}, {"only_from": "10.0.0.0/8"}),
     ],
 )
 def test_an_unknown_form_is_not_guessed(decode, record, change):
@@ -36,6 +30,24 @@ def test_an_unknown_form_is_not_guessed(decode, record, change):
     assert decoded(decode, record | {"later": []}) == decoded(decode, record) is not None
     assert decoded(decode, record | change) is None
     assert [decode(text) for text in (b"", b"[]", b"\xff")] == [None] * 3
+
+
+@pytest.mark.parametrize(
+    ("decode", "record", "field"),
+    [
+        (role_fields, ROLE | {"denied_domains": ["a.test"]}, "denied_domains"),
+        (role_fields, ROLE | {"ttl": "72h"}, "ttl"),
+        (issuer_fields, ISSUER | {"usage": 16}, "usage"),
+        (issuer_fields, ISSUER | {"not_after_behavior": 9}, "leaf_not_after_behavior"),
+        (issuer_fields, ISSUER | {"revocation_signature_algorithm": 99}, "revocation_signature_algorithm"),
+        (issuer_fields, ISSUER | {"aia_uris": {"other": ["http://a.test"]}}, "other"),
+        (CONFIGS["config/acme"].decode, {"enabled": True, "only_from": "10.0.0.0/8"}, "only_from"),
+    ],
+)
+def test_an_unknown_value_is_named(decode, record, field):
+    """It may restrict, so it is never dropped."""
+    with pytest.raises(UnknownFieldsError, match=f"value of {field}; upgrade bao-backup"):
+        decoded(decode, record)
 
 
 def test_an_issuer_from_before_ocsp_usages_may_sign_for_it():

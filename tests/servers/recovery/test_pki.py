@@ -4,11 +4,25 @@ import json
 
 import pytest
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 from tests.harness.http_server import json_response
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.servers.recovery.accident import Accident
+from tests.servers.recovery.authority import (
+    WEB,
+    WHOLE,
+    certificate_of,
+    intermediate,
+    issue,
+    listed,
+    ocsp_status,
+    put,
+    restore,
+    root,
+)
 
 pytestmark = pytest.mark.servers
 
-WHOLE = ("ca/", "--recursive")
 CONFIG = {
     "cluster": {"path": "http://ca.test/v1/ca"},
     "urls": {"crl_distribution_points": "{{cluster_path}}/crl", "enable_templating": True},
@@ -16,7 +30,6 @@ CONFIG = {
     "auto-tidy": {"enabled": True, "tidy_cert_store": True, "pause_duration": "1500ms"},
     "acme": {"enabled": True, "default_directory_policy": "role:web", "eab_policy": "always-required"},
 }
-WEB = {"allowed_domains": "web.test", "allow_subdomains": True, "key_type": "ec", "ttl": "1h"}
 #: Each product ignores the fields of the other.
 ODD = {
     **dict.fromkeys(("ou", "organization", "country", "locality", "province", "postal_code"), "a,b"),
@@ -45,46 +58,6 @@ RIGHTS = {
 }
 
 
-def put(site, path, body=None):
-    """A write to the engine."""
-    return (site.ask("PUT", f"ca/{path}", body or {}) or {}).get("data")
-
-
-def root(site, name, key_type="ec"):
-    """A new root. Returns its id."""
-    body = {"common_name": name, "issuer_name": name, "key_name": f"{name}-key", "key_type": key_type}
-    return put(site, "root/generate/internal", body | {"ttl": "240h"})["issuer_id"]
-
-
-def intermediate(site, name, **settings):
-    """A new CA below the default one, with an unnamed key. Returns its id."""
-    request = put(site, "intermediate/generate/internal", {"common_name": name, "key_type": "ec"})["csr"]
-    signed = put(site, "root/sign-intermediate", {"csr": request, "ttl": "100h"})["certificate"]
-    [new] = put(site, "intermediate/set-signed", {"certificate": signed})["imported_issuers"]
-    put(site, f"issuer/{new}", settings)
-    return new
-
-
-def issue(site, role, *, revoked=False):
-    """A new certificate."""
-    issued = put(site, f"issue/{role}", {"common_name": "a.web.test"})
-    if revoked:
-        put(site, "revoke", {"serial_number": issued["serial_number"]})
-    return x509.load_pem_x509_certificate(issued["certificate"].encode())
-
-
-def certificate_of(site, issuer):
-    """That of a CA."""
-    return x509.load_pem_x509_certificate(site.read(f"ca/issuer/{issuer}")["certificate"].encode())
-
-
-def listed(site, issuer, authority):
-    """The serial numbers on an issuer's CRL, which that certificate must have signed."""
-    crl = x509.load_pem_x509_crl(site.read(f"ca/issuer/{issuer}/crl")["crl"].encode())
-    assert crl.is_signature_valid(authority.public_key())
-    return {each.serial_number for each in crl}
-
-
 def everything(site):
     """What the API returns, with certificates and public keys in place of ids."""
     found, ids = {}, {}
@@ -101,11 +74,6 @@ def everything(site):
         path: {name: value for name, value in fields.items() if value and "revocation_time" not in name}
         for path, fields in json.loads(text).items()
     }
-
-
-def restore(site, *arguments, to=""):
-    """With a plan in JSON."""
-    return site.restore(*arguments, "-o", "json", to=to)
 
 
 @pytest.fixture
@@ -165,6 +133,13 @@ def test_a_disabled_engine_comes_back(ca):
     assert listed(ca, "edwards", edwards) == {revoked.serial_number} != {valid.serial_number}
     assert listed(ca, ca.read("ca/roles/by-id")["issuer_ref"], middle) == {below.serial_number}
     assert listed(ca, "main", main) == {gone.serial_number}
+    assert [
+        ocsp_status(ca, *pair) for pair in ((issue(ca, "by-id"), middle), (below, middle), (gone, main))
+    ] == [
+        "GOOD",
+        "REVOKED",
+        "REVOKED",
+    ]
     again = restore(ca, *WHOLE)
     assert (again.code, {*again.plan.values()}) == (0, {"unchanged"}), again.err
 
@@ -265,3 +240,217 @@ def test_the_default_issuer_is_found_as_the_api_names_it(ca):
     assert len(ca.ask("LIST", "ca/issuers")["data"]["keys"]) == 1
     issue(ca, "web").verify_directly_issued_by(authority)
     assert listed(ca, "default", authority) == {revoked.serial_number}
+
+
+def rotate(site, name, key=""):
+    """Another root with the subject of `main`, as the default issuer. It has a new key, or this one."""
+    body = {"common_name": "main", "issuer_name": name, "ttl": "240h"}
+    if key:
+        put(site, "root/generate/existing", body | {"key_ref": key})
+    else:
+        put(site, "root/rotate/internal", body | {"key_type": "ec", "key_name": f"{name}-key"})
+    put(site, "config/issuers", {"default": name})
+    return certificate_of(site, name)
+
+
+def disable(site):
+    """Take a backup, and lose the engine."""
+    site.back_up()
+    site.ask("DELETE", "sys/mounts/ca")
+
+
+def test_revocations_go_to_the_issuer_that_signed_them(ca):
+    """Three CAs have one subject. The first is deleted, and comes back from an older backup."""
+    first, orphan = certificate_of(ca, "main"), issue(ca, "web")
+    ca.back_up()
+    older = ca.snapshot.read_bytes()
+    put(ca, "revoke", {"certificate": orphan.public_bytes(Encoding.PEM).decode()})
+    second, of_second = rotate(ca, "second"), issue(ca, "web", revoked=True)
+    child = intermediate(ca, "child")
+    put(ca, f"issuer/{child}/revoke")
+    child = certificate_of(ca, child)
+    third, of_third = rotate(ca, "third"), issue(ca, "web", revoked=True)
+    ca.ask("DELETE", "ca/issuer/main")
+    disable(ca)
+
+    done = restore(ca, *WHOLE, "--enable")
+
+    assert done.code == 0, done.err
+    assert sum("its issuer was deleted" in note for note in done.notes.values()) == 1
+    issue(ca, "web").verify_directly_issued_by(third)
+    assert listed(ca, "second", second) == {of_second.serial_number, child.serial_number}
+    assert listed(ca, "third", third) == {of_third.serial_number}
+    assert {ocsp_status(ca, *pair) for pair in ((of_second, second), (child, second), (of_third, third))} == {
+        "REVOKED"
+    }
+
+    newer = ca.snapshot.read_bytes()
+    for snapshot, arguments in ((older, ("ca/issuer/main",)), (newer, WHOLE)):
+        ca.snapshot.write_bytes(snapshot)
+        done = restore(ca, *arguments)
+        assert done.code == 0, done.err
+    assert listed(ca, "main", first) == {orphan.serial_number}
+
+
+def test_a_retired_form_of_a_reissued_root_hides_no_revocation(ca):
+    """Servers file a revocation under either form, and leave those of the retired one off the CRL."""
+    authority = rotate(ca, "reissued", "main-key")
+    retired = certificate_of(ca, "main").public_bytes(Encoding.PEM).decode()
+    ca.ask("DELETE", "ca/issuer/main")
+    revoked = [issue(ca, "web", revoked=True) for _ in range(20)]
+    [imported] = put(ca, "issuers/import/cert", {"pem_bundle": retired})["imported_issuers"]
+    put(ca, f"issuer/{imported}", {"issuer_name": "main", "usage": "read-only"})
+    disable(ca)
+
+    done = restore(ca, *WHOLE, "--enable")
+
+    assert done.code == 0, done.err
+    assert listed(ca, "reissued", authority) == {certificate.serial_number for certificate in revoked}
+    assert {ocsp_status(ca, certificate, authority) for certificate in revoked} == {"REVOKED"}
+    assert ca.read("ca/issuer/main")["usage"] == "read-only"
+
+
+def test_a_cross_signed_root_shares_its_key_and_revocations(ca):
+    """Either form alone brings them, whichever form the server has filed them under."""
+    old = certificate_of(ca, "main")
+    new = certificate_of(ca, root(ca, "new"))
+    request = put(ca, "intermediate/cross-sign", {"common_name": "new", "key_ref": "new-key"})["csr"]
+    signed = put(ca, "issuer/main/sign-intermediate", {"csr": request, "common_name": "new", "ttl": "100h"})
+    [crossed] = put(ca, "issuers/import/cert", {"pem_bundle": signed["certificate"]})["imported_issuers"]
+    put(ca, f"issuer/{crossed}", {"issuer_name": "crossed"})
+    put(ca, "config/issuers", {"default": "new"})
+    serials = {issue(ca, "web", revoked=True).serial_number for _ in range(4)}
+    ca.back_up()
+
+    for arguments in (("ca/issuer/crossed",), ("ca/issuer/new",), WHOLE):
+        ca.ask("DELETE", "sys/mounts/ca")
+        done = restore(ca, *arguments, "--enable")
+        assert done.code == 0, done.err
+        assert listed(ca, "crossed" if "crossed" in arguments[0] else "new", new) == serials
+
+    issued = put(ca, "issuer/crossed/issue/web", {"common_name": "a.web.test"})
+    leaf, middle, top = (
+        x509.load_pem_x509_certificate(pem.encode())
+        for pem in (issued["certificate"], *issued["ca_chain"][:2])
+    )
+    leaf.verify_directly_issued_by(middle)
+    middle.verify_directly_issued_by(top)
+    assert top == old
+
+
+def test_an_issuer_that_is_revoked_only_as_a_certificate_stays_so(ca):
+    """It was revoked before its import, and a restore keeps that order."""
+    request = put(ca, "intermediate/generate/internal", {"common_name": "child", "key_type": "ec"})["csr"]
+    signed = put(ca, "root/sign-intermediate", {"csr": request, "ttl": "100h"})
+    put(ca, "revoke", {"serial_number": signed["serial_number"]})
+    [child] = put(ca, "intermediate/set-signed", {"certificate": signed["certificate"]})["imported_issuers"]
+    child, authority = certificate_of(ca, child), certificate_of(ca, "main")
+    disable(ca)
+
+    done = restore(ca, *WHOLE, "--enable")
+
+    assert done.code == 0, done.err
+    assert ocsp_status(ca, child, authority) == "REVOKED"
+
+
+def test_the_plan_warns_of_later_revocations(ca):
+    """Whenever a CA comes back, and not for a role. The command that it prints revokes them again."""
+    later, authority = issue(ca, "web"), certificate_of(ca, "main")
+    ca.back_up()
+    ca.ask("DELETE", "ca/roles/web")
+    assert "valid again" not in restore(ca, *WHOLE).err
+    ca.ask("DELETE", "sys/mounts/ca")
+
+    for arguments in (WHOLE, ("ca/issuer/main",), ("ca/key/main-key",)):
+        planned = restore(ca, *arguments, "--enable", "--dry-run")
+        [warning] = (text for text in json.loads(planned.out)["warnings"] if "valid again" in text)
+        assert warning.endswith("bao write ca/revoke certificate=@FILE")
+    assert "valid again" in ca.restore(*WHOLE, "--enable").err
+
+    put(ca, "revoke", {"certificate": later.public_bytes(Encoding.PEM).decode()})
+    assert listed(ca, "main", authority) == {later.serial_number}
+
+
+@pytest.mark.parametrize("refused", ["revocation", "settings"])
+def test_a_refusal_keeps_only_its_own_ca_from_signing(ca, refused):
+    """The other CA and the roles come back, and the next run finishes."""
+    put(ca, "roles/of-second", WEB | {"issuer_ref": "second"})
+    second = certificate_of(ca, root(ca, "second"))
+    main, of_main = certificate_of(ca, "main"), issue(ca, "web", revoked=True)
+    of_second = issue(ca, "of-second", revoked=True)
+    disable(ca)
+
+    def around(request, forward):
+        body = json.loads(request.body or "{}")
+        if refused == "settings" and body.get("issuer_name") == "main":
+            return json_response(400, {"errors": ["no"]})
+        if refused == "revocation" and body.get("certificate") == of_main.public_bytes(Encoding.PEM).decode():
+            return json_response(500, {"errors": ["certificate with same serial but unequal value"]})
+        return forward()
+
+    with ca.front(around) as proxy:
+        done = restore(ca, *WHOLE, "--enable", to=proxy.url)
+
+    assert done.code != 0
+    assert "ca/key/main-key" in {step["path"] for step in json.loads(done.out)["heldBack"]}
+    assert ca.status("PUT", "ca/issue/web", {"common_name": "a.web.test"}) >= 400
+    issue(ca, "of-second").verify_directly_issued_by(second)
+    assert listed(ca, "second", second) == {of_second.serial_number}
+    again = restore(ca, *WHOLE)
+    assert again.code == 0, again.err
+    issue(ca, "web").verify_directly_issued_by(main)
+    assert listed(ca, "main", main) == {of_main.serial_number}
+
+
+@pytest.fixture
+def other(ca, cluster_of, tmp_path, capfd):
+    """A server of the other product, which restores the backups of `ca`."""
+    (tmp_path / "other").mkdir()
+    product = VAULT if ca.cluster.program.is_openbao else OPENBAO
+    made = Accident(cluster_of(product, 1), tmp_path / "other", capfd)
+    made.snapshot, made.keys = ca.snapshot, ca.keys
+    yield made
+    made.ask("DELETE", "sys/mounts/ca")
+
+
+def test_the_other_product_takes_an_engine_whose_own_fields_are_unset(ca, other):
+    """Both store defaults that are not empty for fields that the other does not know."""
+    for name, body in CONFIG.items():
+        put(ca, f"config/{name}", body)
+    put(ca, "roles/rsa", WEB | {"key_type": "rsa"})
+    authority, revoked = certificate_of(ca, "main"), issue(ca, "web", revoked=True)
+    ca.back_up()
+
+    done = restore(other, *WHOLE, "--enable")
+
+    assert done.code == 0, done.err
+    issue(other, "web").verify_directly_issued_by(authority)
+    assert listed(other, "main", authority) == {revoked.serial_number}
+    assert ocsp_status(other, revoked, authority) == "REVOKED"
+    again = restore(other, *WHOLE)
+    assert (again.code, {*again.plan.values()}) == (0, {"unchanged"}), again.notes
+
+
+def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):
+    """No role is written without its restriction, and all else is restored."""
+    if ca.cluster.program.is_openbao:
+        role, crl = {"not_after_bound": "forbid"}, {"allow_expired_cert_revocation": True}
+        put(ca, "cel/roles/none", {"cel_program": {"expression": "'refused'"}})
+        words = "this server has no cel/roles/"
+    else:
+        role, crl = {"serial_number_source": "json"}, {"max_crl_entries": 500}
+        put(ca, f"issuer/{root(ca, 'strict')}", {"leaf_not_after_behavior": "always_enforce_err"})
+        words = "does not know its value of leaf_not_after_behavior"
+    put(ca, "roles/limited", WEB | role)
+    put(ca, "config/crl", crl | {"expiry": "48h"})
+    ca.back_up()
+
+    for _ in range(2):
+        done = restore(other, *WHOLE, "--enable")
+        assert done.code != 0
+        assert words in done.err
+        assert all(f"does not know {field}" in done.out + done.err for field in (*role, *crl))
+        assert other.read("ca/roles/limited") is None
+
+    assert other.read("ca/config/crl")["expiry"] == "48h"
+    issue(other, "web").verify_directly_issued_by(certificate_of(ca, "main"))

@@ -1,6 +1,7 @@
 """The records of a PKI engine as the fields of its API.
 
-Each decoder returns None for an unknown form. A field that is unknown and set makes it so: it may restrict.
+Each decoder returns None for an unknown form. It raises UnknownFieldsError for a field that is unknown and
+set, or for an unknown value: either may restrict.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from bao_backup.core.barrier.kv import read_data
+from bao_backup.core.recovery.fields import UnknownFieldsError, check_known
 
 
 class Form(NamedTuple):
@@ -31,8 +33,9 @@ class Form(NamedTuple):
         record, seconds = read_data(text), self.seconds.split()
         same = [name for name in (*self.plain.split(), *seconds) if name not in self.renamed.values()]
         names = {name: name for name in same} | dict(self.renamed)
-        if not record or any(record[name] for name in record.keys() - {*names, *self.ignored.split()}):
+        if not record:
             return None
+        check_known(record, {*names, *self.ignored.split()})
         fields = {new: record[name] for name, new in names.items() if record.get(name) is not None}
         durations = {name: fields[name] for name in seconds if name in fields}
         if not all(isinstance(each, int) for each in durations.values()):
@@ -91,6 +94,12 @@ _ROLE = Form(
     | {"extended_key_usage_list": "ext_key_usage", "organization_list": "organization"},
     seconds="ttl max_ttl not_before_duration",
 )
+#: The fields of a role that only one product knows, where their default is not empty.
+ROLE_DEFAULTS = {
+    "serial_number_source": "json-csr",
+    "not_before_bound": "permit",
+    "not_after_bound": "permit",
+}
 _ISSUER = Form(
     "certificate key_id manual_chain usage revocation_signature_algorithm revoked aia_uris version",
     {"name": "issuer_name", "not_after_behavior": "leaf_not_after_behavior"},
@@ -137,11 +146,19 @@ def issuer_fields(text: bytes) -> dict[str, Any] | None:
             "revoked": fields.get("revoked", False),
             "manual_chain": fields.get("manual_chain", []),
             "usage": ",".join([*(name for name, bit in _USAGES.items() if usage & bit), "read-only"]),
-            "leaf_not_after_behavior": _BEHAVIORS[fields["leaf_not_after_behavior"]],
-            "revocation_signature_algorithm": _ALGORITHMS[fields.get("revocation_signature_algorithm", 0)],
+            "leaf_not_after_behavior": _name_of(fields, "leaf_not_after_behavior", _BEHAVIORS),
+            "revocation_signature_algorithm": _name_of(fields, "revocation_signature_algorithm", _ALGORITHMS),
             "enable_aia_url_templating": urls.pop("enable_templating", False),
         }
     except (AttributeError, KeyError, TypeError):
         return None
     fields |= {name: urls.pop(name, None) or [] for name in _URLS.split()}
-    return None if usage & ~sum(_USAGES.values()) or any(urls.values()) else fields
+    check_known(urls | {"usage": usage & ~sum(_USAGES.values())}, ())
+    return fields
+
+
+def _name_of(fields: Mapping[str, Any], field: str, names: Mapping[int, str]) -> str:
+    """The API's name for the number in a field."""
+    if (name := names.get(fields.get(field, 0))) is None:
+        raise UnknownFieldsError([field])
+    return name

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing, nullcontext
 from typing import Any
 from urllib.parse import quote
@@ -134,6 +134,22 @@ class Session:
         raise SecretWriteUnknownError(
             doing, NO_SERVER if reply.status < 300 else f"it answers {reply.status}"
         )
+
+    def accepted_fields(self, path: str) -> Collection[str] | None:
+        """The fields that a write to the path takes. Empty without such a path, None if that is not known.
+
+        Servers ignore all other fields. Any token may ask for this help.
+        """
+        doing = f"read the help of {path} at {self.address}"
+        reply = self._send(doing, "GET", f"/v1/{quote(path)}?help=1", None, writes=False)
+        if reply.status != 200:
+            return () if "unsupported path" in reply.errors() else None
+        try:
+            schemas = (read_data(reply.body) or {})["openapi"]["components"]["schemas"]
+            requests = (schema for name, schema in schemas.items() if name.endswith("Request"))
+            return {field for request in requests for field in request.get("properties", ())} or None
+        except (AttributeError, KeyError, TypeError):
+            return None
 
     def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
         """Those of these rights that the token does not have. Raises SecretNotWrittenError."""

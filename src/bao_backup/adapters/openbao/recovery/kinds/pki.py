@@ -5,30 +5,33 @@ All is read from records. The API has no import for a certificate that is not re
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.recovery.kind import Fields, Kind, Part, StoredEngine, unknown_form
-from bao_backup.adapters.openbao.recovery.kinds.pki_issuers import (
+from bao_backup.adapters.openbao.recovery.kind import Fields, Kind, Part, StoredEngine
+from bao_backup.adapters.openbao.recovery.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,
     KEY,
     KEY_STAGE,
+    REVOCATION_STAGE,
     Authority,
-    Chains,
-    Issuers,
-    Keys,
 )
+from bao_backup.adapters.openbao.recovery.kinds.pki_issuers import Chains, Issuers
+from bao_backup.adapters.openbao.recovery.kinds.pki_keys import Keys
 from bao_backup.adapters.openbao.recovery.kinds.pki_revocations import Crls, Revocations
 from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.recovery.fields import UnknownFieldsError, differing_fields, unknown_form
 from bao_backup.core.recovery.item import Item, Stage, same_value
-from bao_backup.core.recovery.pki import CEL_ROLE, CONFIGS, DEFAULT, role_fields
+from bao_backup.core.recovery.pki import CEL_ROLE, CONFIGS, DEFAULT, ROLE_DEFAULTS, role_fields
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence
 
 _Decoder = Callable[[bytes], dict[str, Any] | None]
 _CEL = "cel/roles/"
+_ACME, _CLUSTER = "config/acme", "config/cluster"
 
 
 class Referring(Fields):
@@ -36,6 +39,10 @@ class Referring(Fields):
 
     #: Vault takes it, and only its Enterprise edition returns it.
     hidden = frozenset({"no_store_metadata"})
+    defaults: Mapping[str, Any] = ROLE_DEFAULTS
+    blocks = False
+    #: Whether it lets clients get certificates. Then it is written with all its fields, or not at all.
+    grants = True
 
     def __init__(self, authority: Authority, path: str, record: str, decode: _Decoder) -> None:
         super().__init__(authority.session, authority.engine, path)
@@ -46,6 +53,10 @@ class Referring(Fields):
         return (
             iter(self._session.list(self.path(""), optional=True)) if self.prefix == _CEL else super().names()
         )
+
+    def read(self, name: str) -> dict[str, Any] | None:
+        """Likewise."""
+        return self._session.read(self.path(name), optional=self.prefix == _CEL)
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """With the issuers that each refers to."""
@@ -63,13 +74,41 @@ class Referring(Fields):
         lost = any(each not in live.all(ISSUER) for each in item.settings["references"])
         if lost and super().look(item).presence is Presence.SAME:
             found = Found(Presence.MISSING, found.state, "it gets the new id of its issuer")
+        if found.presence is not Presence.SAME:
+            found = replace(found, note="; ".join(filter(None, (found.note, self._why_unsupported(item)))))
         return replace(found, guarded=True)
 
     def write(self, item: Item, found: Found) -> str:
         """The ids are known only now, so the check for a change is here."""
         if super().look(item).state != found.state:
             return CONFLICT
-        return super().write(self._authority.translate(item), found)
+        unsupported = self._why_unsupported(item)
+        if unsupported and self.grants:
+            return unsupported
+        unknown = self._unknown_fields(item)
+        known = {name: value for name, value in item.data.items() if name not in unknown}
+        return super().write(self._authority.translate(replace(item, data=known)), found) or unsupported
+
+    @cached_property
+    def _accepted(self) -> Collection[str] | None:
+        return self._session.accepted_fields(self.path("name" if self.prefix.endswith("/") else ""))
+
+    def _unknown_fields(self, item: Item) -> list[str]:
+        """The fields that somebody has set, and that the server would ignore."""
+        if self._session.is_absent(self._engine) or (accepted := self._accepted) is None:
+            return []
+        others = {name: item.data[name] for name in item.data.keys() - {*accepted, *self.hidden}}
+        return differing_fields(others, {}, self.defaults)
+
+    def _why_unsupported(self, item: Item) -> str:
+        if not (unknown := self._unknown_fields(item)):
+            return ""
+        if not self._accepted:
+            return f"this server has no {self.prefix}"
+        outcome = (
+            "it is not written; create it by hand" if self.grants else "only its other fields can be restored"
+        )
+        return f"this server does not know {', '.join(unknown)}, which the backup has set, so {outcome}"
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Vault stores a role's default digest as 0 or as 256, by the issuer that it finds at that time."""
@@ -77,9 +116,20 @@ class Referring(Fields):
         return [name for name in super().differing(item, fields) if not (same and name == "signature_bits")]
 
     def _item(self, backup: StoredEngine, name: str, text: bytes) -> Item:
-        if (fields := self._decode(text)) is None:
+        try:
+            fields = self._decode(text)
+        except UnknownFieldsError as error:
+            return unknown_form(name, error)
+        if fields is None:
             return unknown_form(name)
-        return Item(name, fields, {"references": self._authority.references(backup, ISSUER, fields.values())})
+        references = self._authority.references(backup, ISSUER, fields.values())
+        needs = [self._authority.path(backup, ISSUER, issuer) for issuer in references]
+        needs += (self._engine + path for path in self._needs(fields))
+        return Item(name, fields, {"references": references}, needs=tuple(needs))
+
+    def _needs(self, fields: Mapping[str, Any]) -> list[str]:  # noqa: ARG002 - for subclasses
+        """The paths in the engine that it depends on, beside issuers."""
+        return []
 
 
 class Config(Referring):
@@ -91,6 +141,7 @@ class Config(Referring):
     def __init__(self, authority: Authority, path: str, stage: int, record: str = "") -> None:
         super().__init__(authority, path, record or path, CONFIGS[path].decode)
         self.stage, self.with_enable = stage, stage < Stage.BASIS
+        self.defaults, self.grants = CONFIGS[path].defaults, path == _ACME
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
         """Nothing if it was never written."""
@@ -99,11 +150,11 @@ class Config(Referring):
 
     def look(self, item: Item) -> Found:
         """Compare with the defaults, too."""
-        found, defaults = super().look(item), CONFIGS[self.prefix].defaults
+        found, defaults = super().look(item), self.defaults
         if found.presence is Presence.DIFFERENT:
             fields = self.read("") or {}
             if all(same_value(fields.get(name), defaults.get(name)) for name in found.state["set"]):
-                return replace(found, presence=Presence.MISSING, note="", loss="")
+                return replace(found, presence=Presence.MISSING, note=self._why_unsupported(item), loss="")
         return found
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
@@ -112,9 +163,19 @@ class Config(Referring):
         fields |= {name: f"{fields[name]}ns" for name in self.hidden & fields.keys()}
         return {name: value for name, value in fields.items() if value != "" or name in there}
 
+    def _needs(self, fields: Mapping[str, Any]) -> list[str]:
+        """ACME needs the engine's URL and the roles that it names. So do URLs with templates."""
+        if self.prefix != _ACME:
+            return [_CLUSTER] if fields.get("enable_templating") else []
+        kind, _, role = fields.get("default_directory_policy", "").partition(":")
+        roles = [*fields.get("allowed_roles", ()), *([role] if kind == "role" else [])]
+        return [_CLUSTER, *(f"roles/{role}" for role in roles)]
+
 
 class Default(Fields):
     """Which issuer or key is the default one. It is missing while the server has none."""
+
+    blocks = False
 
     def __init__(self, authority: Authority, folder: str, path: str, stage: int) -> None:
         super().__init__(authority.session, authority.engine, path)
@@ -123,10 +184,20 @@ class Default(Fields):
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
         """No API unsets a default, and an import sets one."""
         text = backup.record(self.prefix)
-        if (fields := {} if text is None else DEFAULT.decode(text)) is None:
+        try:
+            fields = {} if text is None else DEFAULT.decode(text)
+        except UnknownFieldsError as error:
+            yield unknown_form("", error)
+            return
+        unreadable = [item.name for item in self._authority.unknown(backup, self._of, None)]
+        if fields is None:
             yield unknown_form("")
+        elif fields.get("default") in unreadable:
+            yield Item("", absent=f"the default {self._of[:-1]} is unreadable", left_out=True)
         elif references := self._authority.references(backup, self._of, [fields.get("default")]):
-            yield Item("", fields, {"references": references})
+            # An issuer whose settings were refused can still be the default, and then other keys can follow.
+            needs = (self._authority.path(backup, KEY, fields["default"]),) if self._of == KEY else ()
+            yield Item("", fields, {"references": references}, needs=needs)
         elif self._authority.select(backup, self._of):
             yield Item("", absent="the backup has no default; a server without one takes the first import")
 
@@ -150,22 +221,23 @@ class Default(Fields):
 
 def _parts(session: Session, engine: str) -> Sequence[Part]:
     authority = Authority(session, engine)
+    revocations = Revocations(authority)
     return (
-        Issuers(authority),
-        Keys(authority),
+        Issuers(authority, revocations),
+        Keys(authority, revocations),
         Chains(authority),
         Referring(authority, "roles/", "role/", role_fields),
         Referring(authority, _CEL, "cel/role/", CEL_ROLE.decode),
-        Revocations(authority),
-        Crls(authority),
-        Config(authority, "config/cluster", Stage.RESTRICTION),
+        revocations,
+        Crls(authority, revocations),
+        Config(authority, _CLUSTER, Stage.RESTRICTION),
         Config(authority, "config/urls", Stage.RESTRICTION + 1, record="urls"),
         Config(authority, "config/crl", Stage.RESTRICTION + 1),
-        Default(authority, ISSUER, DEFAULT_ISSUER, Stage.BASIS + 2),
+        Default(authority, ISSUER, DEFAULT_ISSUER, REVOCATION_STAGE + 2),
         Default(authority, KEY, "config/keys", KEY_STAGE + 2),
         Config(authority, "config/auto-tidy", Stage.ITEM),
         # It names roles, and lets clients order certificates without a token.
-        Config(authority, "config/acme", Stage.ITEM + 1),
+        Config(authority, _ACME, Stage.ITEM + 1),
     )
 
 

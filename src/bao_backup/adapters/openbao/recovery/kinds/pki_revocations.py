@@ -2,134 +2,228 @@
 
 from __future__ import annotations
 
-import ssl
-from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
-from itertools import chain
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 
 import msgspec
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.recovery.kind import Part, StoredEngine, unknown_form
-from bao_backup.adapters.openbao.recovery.kinds.pki_issuers import (
+from bao_backup.adapters.openbao.recovery.kind import Part, StoredEngine
+from bao_backup.adapters.openbao.recovery.kinds.pki_authority import (
     ISSUER,
     KEY,
     KEY_STAGE,
+    REVOCATION_STAGE,
     Authority,
 )
-from bao_backup.core.recovery.item import Item, Stage
+from bao_backup.adapters.openbao.recovery.reasons import Reason
+from bao_backup.core.recovery.fields import unknown_form
+from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import Found, Presence, Right
+from bao_backup.core.text import count_in_words
 
+_CERT = "cert/"
+#: Servers do not revoke a certificate that expires within this time.
+_EXPIRY_MARGIN = timedelta(seconds=2)
 _INCOMPLETE = (
     "the CRL is incomplete until the restore ends, and a second run finishes it; "
     "its numbers start again, and restored revocations get today's date"
 )
+_CRL_REASONS = (
+    Reason(
+        ("revocation list size", "exceeds"),
+        "the CRL has more entries than max_crl_entries in config/crl allows; raise that limit",
+    ),
+    Reason(
+        "different internal CRL IDs",
+        "the server has two CRLs for issuers of the same key and subject; delete one issuer, and restore it",
+    ),
+    Reason("error building CRLs", "the server cannot sign a CRL; its log names the issuer"),
+)
 
 
-class _Revocation(msgspec.Struct):
+class _Record(msgspec.Struct):
     certificate_bytes: bytes
     issuer_id: str = ""
 
 
-def _revocations(authority: Authority, backup: StoredEngine) -> Iterator[Item]:
-    """The revoked certificates, each with the id of the issuer whose CRL lists it."""
-    issuers, now = authority.select(backup, ISSUER), datetime.now(UTC)
-    by_bytes = {ssl.PEM_cert_to_DER_cert(fields["certificate"]): each for each, fields in issuers.items()}
-    # A revoked issuer is on its parent's CRL, with or without a record.
-    own = [(each, _Revocation(der)) for der, each in by_bytes.items() if issuers[each]["revoked"]]
-    stored = ((name, _decode(text)) for name, text in backup.records("revoked/"))
-    known = {entry.certificate_bytes for _, entry in own}
-    others = ((name, entry) for name, entry in stored if not entry or entry.certificate_bytes not in known)
-    for record, entry in chain(own, others):
-        if entry is None:
-            yield unknown_form(record)
-            continue
-        try:
-            certificate = x509.load_der_x509_certificate(entry.certificate_bytes)
-            # Servers correct a stale id only when they build a CRL.
-            parents = (
-                each
-                for der, each in by_bytes.items()
-                if der != entry.certificate_bytes
-                and x509.load_der_x509_certificate(der).subject == certificate.issuer
-            )
-            issuer = entry.issuer_id if entry.issuer_id in issuers else next(parents, "")
-        except ValueError:
-            yield unknown_form(record)
-            continue
-        serial = certificate.serial_number
-        name = abs(serial).to_bytes((serial.bit_length() + 7) // 8).hex(":")
-        item = Item(name, {"certificate": ssl.DER_cert_to_PEM_cert(entry.certificate_bytes)}, {"by": issuer})
-        if record not in issuers and entry.certificate_bytes in by_bytes:
-            why = f"it is an issuer, and revoked only as a certificate: write to {ISSUER}NAME/revoke"
-            yield replace(item, absent=why, left_out=True)
-        elif certificate.not_valid_after_utc <= now:
-            yield replace(item, absent="it is revoked, and has expired")
-        elif issuer:
-            yield item
-        elif record not in issuers:
-            yield replace(item, absent="it is revoked, and the backup lacks its issuer")
+class Listing(NamedTuple):
+    """Where the backup has a revocation."""
+
+    #: The ids of the equivalent issuers that verify the certificate.
+    signers: list[str]
+    #: Whether their CRL must list it.
+    on_crl: bool
+    expires: datetime
 
 
-def _decode(text: bytes) -> _Revocation | None:
-    try:
-        return msgspec.json.decode(text, type=_Revocation)
-    except msgspec.DecodeError:
-        return None
+def serial_of(certificate: x509.Certificate) -> str:
+    """Its serial number, as the API spells it."""
+    serial = abs(certificate.serial_number)
+    return serial.to_bytes((serial.bit_length() + 7) // 8).hex(":")
 
 
 class Revocations(Part):
     """Revoked certificates. A write only adds to what is refused."""
 
-    stage: int = Stage.BASIS + 5
+    stage: int = REVOCATION_STAGE
+    reasons = (
+        Reason(
+            "unable to verify signature", "the server lacks the issuer that has signed it; restore that first"
+        ),
+        Reason("same serial but unequal value", "the server has another certificate with its serial number"),
+        Reason("to its own CRL", f"it is one of the server's issuers; write to {ISSUER}NAME/revoke"),
+    )
 
     def __init__(self, authority: Authority) -> None:
-        super().__init__(authority.session, authority.engine, "cert/")
+        super().__init__(authority.session, authority.engine, _CERT)
         self._authority = authority
+        self._summary: dict[str, Listing] | None = None
 
     def names(self) -> Iterator[str]:
-        """None: what was revoked after the backup stays so, and needs no line in a plan."""
+        """None: what the server has revoked stays so, and needs no line in a plan."""
         return iter(())
 
+    def summary(self, backup: StoredEngine) -> Mapping[str, Listing]:
+        """By serial number, the revocations of unexpired certificates whose issuer the backup has."""
+        if self._summary is None:
+            now = datetime.now(UTC)
+            self._summary = {
+                serial_of(certificate): listing
+                for _, certificate, recorded in self._stored(backup)
+                if certificate
+                and (listing := self._listing(backup, certificate, recorded)).signers
+                and listing.expires > now
+            }
+        return self._summary
+
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """By serial number."""
+        """By serial number. An unreadable record may belong to any issuer, so it holds back all keys."""
         wanted = name and name.lower().replace("-", ":")
-        return (item for item in _revocations(self._authority, backup) if wanted in (None, item.name))
+        for record, certificate, _ in self._stored(backup):
+            if certificate is None:
+                if wanted in (None, record.replace("-", ":")):
+                    yield replace(unknown_form(record), guards=KEY)
+            elif wanted in (None, serial_of(certificate)) and (item := self._item(backup, certificate)):
+                yield item
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Those that may be on the CRL of a restored issuer, or of one that a restored key lets sign."""
         issuers = _sharing_keys(self._authority, backup, prefix, name)
         items = self.load(backup, None) if issuers else ()
-        return (item for item in items if item.unreadable or item.settings["by"] in issuers)
+        return (item for item in items if item.unreadable or issuers.intersection(item.settings["signers"]))
 
     def look(self, item: Item) -> Found:
-        """Whether the server has it as revoked."""
+        """Whether the server has it as revoked. One that has expired since the plan needs nothing."""
         issuer = self._authority.live.all(ISSUER).get(self._as_issuer(item))
-        if (issuer or self._session.read(self.path(item.name)) or {}).get("revocation_time"):
+        if (issuer or {}).get("revoked") or self._is_settled(item.data["certificate"]):
             return Found(Presence.SAME)
         return Found(Presence.MISSING, note="it is revoked again", guarded=True)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """One right for all but issuers."""
-        return [Right(self._revoking(item), "update")]
+        return [Right(self._issuer_path(item) or f"{self._engine}revoke", "update")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """The server checks that one of its issuers has signed it. A second revocation changes nothing."""
-        return self._session.post(self._revoking(item), item.data, secrets=())
+    def write(self, item: Item, found: Found) -> str:
+        """A second revocation changes nothing."""
+        if self._as_issuer(item) and self.look(item).presence is Presence.SAME:
+            return ""  # the restore of that issuer has done it
+        if path := self._issuer_path(item):
+            with self._authority.live.changing():
+                refusal = self._session.post(path, {}, secrets=())
+            return refusal or ("the server has not stored it" if self.look(item) == found else "")
+        return self.revoke(item.data["certificate"])
+
+    def revoke(self, certificate: str) -> str:
+        """Revoke a certificate in PEM, and read that back. Returns why it was refused, or ""."""
+        body = {"certificate": certificate}
+        refusal = self._session.post(f"{self._engine}revoke", body, secrets=(), reasons=self.reasons)
+        return refusal or (
+            "" if self._is_settled(certificate) else "the server has not stored the revocation"
+        )
+
+    def _is_settled(self, pem: str) -> bool:
+        certificate = x509.load_pem_x509_certificate(pem.encode())
+        if certificate.not_valid_after_utc <= datetime.now(UTC) + _EXPIRY_MARGIN:
+            return True
+        fields = self._session.read(self.path(serial_of(certificate))) or {}
+        return bool(fields.get("revocation_time")) and str(fields.get("certificate")).split() == pem.split()
+
+    def _stored(self, backup: StoredEngine) -> Iterator[tuple[str, x509.Certificate | None, str]]:
+        """Each revocation: its record's name, its certificate if that is readable, and its issuer's id."""
+        issuers, signers = self._authority.select(backup, ISSUER), self._authority.signers(backup)
+        # A revoked issuer is on its parent's CRL, with or without a record.
+        revoked = {issuer for issuer, fields in issuers.items() if fields["revoked"]}
+        for issuer in sorted(revoked):
+            yield issuer, signers.certificates[issuer], ""
+        for name, text in backup.records("revoked/"):
+            try:
+                record = msgspec.json.decode(text, type=_Record)
+                certificate = x509.load_der_x509_certificate(record.certificate_bytes)
+            except (msgspec.DecodeError, ValueError):
+                yield name, None, ""
+                continue
+            if signers.find(certificate) not in revoked:
+                yield name, certificate, record.issuer_id
+
+    def _listing(self, backup: StoredEngine, certificate: x509.Certificate, recorded: str) -> Listing:
+        """The server has verified the `recorded` issuer. That id is stale if the issuer was deleted."""
+        issuers, signers = self._authority.select(backup, ISSUER), self._authority.signers(backup)
+        found = signers.equivalents(recorded) if recorded in issuers else signers.of(certificate)
+        filed = [recorded] if recorded in issuers else found
+        on_crl = bool(filed) and all("crl-signing" in issuers[issuer]["usage"] for issuer in filed)
+        if own := issuers.get(signers.find(certificate)):
+            # Servers list an issuer by its own flag, and only if they have its key.
+            on_crl = on_crl and own["revoked"] and bool(own["key_id"])
+        return Listing(found, on_crl, certificate.not_valid_after_utc)
+
+    def _item(self, backup: StoredEngine, certificate: x509.Certificate) -> Item | None:
+        """None for a revoked issuer that is on no CRL of this engine."""
+        authority, serial = self._authority, serial_of(certificate)
+        listing = self.summary(backup).get(serial)
+        own = authority.select(backup, ISSUER).get(authority.signers(backup).find(certificate), {})
+        data = {"certificate": certificate.public_bytes(Encoding.PEM).decode()}
+        settings = {"signers": listing.signers if listing else [], "issuer": own.get("revoked", False)}
+        item = Item(serial, data, settings, blocks=False, plan_warning=authority.valid_again)
+        if own.get("revoked") and not listing:
+            return None
+        if certificate.not_valid_after_utc <= datetime.now(UTC):
+            return replace(item, absent="it is revoked, and has expired")
+        if not own.get("revoked") and self._as_issuer(item) and self.look(item).presence is Presence.MISSING:
+            why = f"it is an issuer, and revoked only as a certificate: write to {ISSUER}NAME/revoke"
+            return replace(item, absent=why, left_out=True)
+        live = authority.live.signers()
+        if listing:
+            present = any(live.find(authority.signers(backup).certificates[each]) for each in listing.signers)
+            return (
+                item
+                if present
+                else replace(item, needs=(authority.path(backup, ISSUER, listing.signers[0]),))
+            )
+        if live.of(certificate):
+            return item
+        why = (
+            "it is revoked, but its issuer was deleted, and without that no server takes the revocation; "
+            "restore the issuer from an older backup, and run this again"
+        )
+        return replace(item, absent=why)
 
     def _as_issuer(self, item: Item) -> str:
         return self._authority.live.find(ISSUER, item.data["certificate"].strip())
 
-    def _revoking(self, item: Item) -> str:
-        issuer = self._as_issuer(item)
-        return f"{self._engine}{ISSUER}{issuer}/revoke" if issuer else f"{self._engine}revoke"
+    def _issuer_path(self, item: Item) -> str:
+        """The path that revokes it as an issuer, if both the backup and the server have it as one."""
+        issuer = self._as_issuer(item) if item.settings["issuer"] else ""
+        return issuer and f"{self._engine}{ISSUER}{issuer}/revoke"
 
 
 def _sharing_keys(authority: Authority, backup: StoredEngine, prefix: str, name: str | None) -> set[str]:
     """The ids of the selected issuers, and of all that have one of their keys, or a selected key."""
     chosen = authority.select(backup, prefix, name) if prefix in (ISSUER, KEY) else {}
-    keys = {fields["key_id"] for fields in chosen.values()} - {""}
+    keys = ({*chosen} if prefix == KEY else {fields["key_id"] for fields in chosen.values()}) - {""}
     issuers = authority.select(backup, ISSUER) if chosen else {}
     return {each for each, fields in issuers.items() if each in chosen or fields["key_id"] in keys}
 
@@ -138,10 +232,13 @@ class Crls(Part):
     """The signed lists. Servers do not rebuild them after the import of a key, nor with `auto_rebuild`."""
 
     stage: int = KEY_STAGE + 5
+    blocks = False
+    reasons = _CRL_REASONS
 
-    def __init__(self, authority: Authority) -> None:
+    def __init__(self, authority: Authority, revocations: Revocations) -> None:
         super().__init__(authority.session, authority.engine, "crl")
-        self._authority = authority
+        self._authority, self._revocations = authority, revocations
+        self._rebuilt = False
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
         """For all issuers."""
@@ -149,45 +246,76 @@ class Crls(Part):
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """One item: the certificate of each issuer that signs a CRL -> the serial numbers on it."""
-        issuers = self._authority.select(backup, ISSUER)
-        lists: dict[str, list[str]] = {
-            each: []
-            for each in _sharing_keys(self._authority, backup, prefix, name)
-            if issuers[each]["key_id"] and "crl-signing" in issuers[each]["usage"]
+        if prefix not in (ISSUER, KEY, _CERT):
+            return
+        issuers, listings = self._authority.select(backup, ISSUER), self._revocations.summary(backup)
+        chosen = _sharing_keys(self._authority, backup, prefix, name)
+        if prefix == _CERT:
+            wanted = name and name.lower().replace("-", ":")
+            listings = {serial: listing for serial, listing in listings.items() if wanted in (None, serial)}
+            chosen = {issuer for listing in listings.values() for issuer in listing.signers}
+        lists = {
+            issuers[issuer]["certificate"]: {
+                serial: int(listing.expires.timestamp())
+                for serial, listing in listings.items()
+                if listing.on_crl and issuer in listing.signers
+            }
+            for issuer in sorted(chosen)
+            if issuers[issuer]["key_id"] and "crl-signing" in issuers[issuer]["usage"]
         }
-        for item in _revocations(self._authority, backup) if lists else ():
-            if not item.absent and item.settings["by"] in lists:
-                lists[item.settings["by"]].append(item.name)
         if lists:
-            yield Item("", {issuers[each]["certificate"]: lists[each] for each in lists}, note=_INCOMPLETE)
+            yield Item("", lists, note=_INCOMPLETE, plan_warning=self._authority.valid_again)
 
     def look(self, item: Item) -> Found:
         """Missing until each issuer's CRL has its serial numbers."""
         if (self._session.read(f"{self._engine}config/crl") or {}).get("disable"):
             return Found(Presence.SAME, note="the server's config/crl disables it")
-        if all(self._is_complete(*pair) for pair in item.data.items()):
+        gap = next(filter(None, (self._find_gap(*pair) for pair in item.data.items())), "")
+        if not gap:
             return Found(Presence.SAME)
-        return Found(Presence.MISSING, guarded=True)
+        return Found(Presence.MISSING, note=gap if self._rebuilt else "", guarded=True)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """A read rebuilds them."""
         return [Right(self.path("/rotate"), "read")]
 
     def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """Rebuild all."""
-        self._session.read(self.path("/rotate"))
-        return ""
+        """Rebuild all, and read them back."""
+        path = self.path("/rotate")
+        doing = f"read {path} at {self._session.address}"
+        if refusal := self._session.judge(doing, path, self._session.call(doing, "GET", path), self.reasons):
+            return refusal
+        self._rebuilt = True
+        rebuilt = self.look(item)
+        return rebuilt.note if rebuilt.presence is Presence.MISSING else ""
 
-    def _is_complete(self, certificate: str, serials: list[str]) -> bool:
+    def _find_gap(self, certificate: str, serials: Mapping[str, int]) -> str:
+        """What an issuer's CRL lacks, or "". `serials` has the time at which each certificate expires."""
         live = self._authority.live
-        if not (issuer := live.find(ISSUER, certificate)) or not live.all(ISSUER)[issuer]["key_id"]:
-            return False
+        issuer = live.find(ISSUER, certificate)
+        fields = live.all(ISSUER).get(issuer, {})
+        if not fields.get("key_id"):
+            # After the rebuild, the item of that issuer or key has said why it is not there.
+            return "" if self._rebuilt else "its issuer or key is missing"
+        if "crl-signing" not in fields["usage"]:
+            return ""
         # It needs no right. Until an issuer has its first CRL, servers answer 500.
         path = f"{self._engine}{ISSUER}{issuer}/crl"
         reply = self._session.call(f"read {path} at {self._session.address}", "GET", path)
         text = data.get("crl") if isinstance(data := reply.decode().get("data"), dict) else None
         try:
             listed = {each.serial_number for each in x509.load_pem_x509_crl(str(text).encode())}
-        except ValueError:  # it has none yet
-            return False
-        return all(int(each.replace(":", ""), 16) in listed for each in serials)
+        except ValueError:
+            return f"{path} has no CRL"
+        horizon = (datetime.now(UTC) + _EXPIRY_MARGIN).timestamp()
+        lacking = [
+            serial
+            for serial, expires in serials.items()
+            if expires > horizon and int(serial.replace(":", ""), 16) not in listed
+        ]
+        if not lacking:
+            return ""
+        return (
+            f"{path} lacks {count_in_words(len(lacking), 'revocation')}, such as {lacking[0]}; unless they "
+            "were refused, allow crl-signing for each issuer of its key and subject, and run this again"
+        )
