@@ -98,10 +98,10 @@ def test_one_page_shows_every_command_that_people_use() -> None:
 
 
 def test_one_way_to_install() -> None:
-    """The README and the page of the first backup put the same program on the PATH."""
+    """The README and the page of the first backup install in the same way, and leave the PATH alone."""
     install, *_ = blocks_of(README.read_text(encoding="utf-8"))
     assert install == replace(blocks_of(FIRST_BACKUP.read_text(encoding="utf-8"))[0], heading=install.heading)
-    assert install.text.splitlines()[-1].startswith("PATH=")
+    assert "PATH=" not in install.text
 
 
 def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:

@@ -32,6 +32,13 @@ def test_after_an_install_from_a_folder(capsys):
     assert (Path(advice.removesuffix("[keys]")) / "pyproject.toml").is_file()
 
 
+def test_the_command_runs_the_pip_of_this_environment(capsys):
+    """The `pip` on the PATH would install into another Python."""
+    print_error(MISSING)
+    *pip, _, _ = shlex.split(capsys.readouterr().err.partition("no library; ")[2])
+    assert sys.prefix in subprocess.check_output([*pip, "--version"], env={}, text=True)
+
+
 def test_after_an_install_from_git(tmp_path, monkeypatch, capsys):
     """It names the same repository, commit and folder."""
     project = tmp_path / "repository" / "python"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -18,14 +17,13 @@ import msgspec
 
 from bao_backup.blocking import within
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
+from bao_backup.terminal.install_commands import with_install_commands
 from bao_backup.terminal.table import Layout, format_table
 from bao_backup.terminal.warnings import line_to_print
 
 _COLLECTED: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
 _COMPLETE_HINTS: ContextVar[Callable[[str], str]] = ContextVar("completes the commands in hints", default=str)
 _LOOK_SECONDS = 2.0
-#: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
-_EXTRA = re.compile(r"'/path/to/bao-backup\[([\w,]+)\]'")
 
 
 class ShareablePath(click.Path):
@@ -103,7 +101,7 @@ def completing_hints(complete: Callable[[str], str]) -> Iterator[None]:
 
 def with_complete_commands(hint: str) -> str:
     """The hint with commands that work when pasted. Never pass it stored data, which must stay as it is."""
-    return _COMPLETE_HINTS.get()(hint)
+    return with_install_commands(_COMPLETE_HINTS.get()(hint))
 
 
 def print_message(text: str) -> None:
@@ -115,8 +113,7 @@ def print_message(text: str) -> None:
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:
     """Print an error on one line, with `verbose` also its details and cause. Returns its exit code."""
-    text = error.message if with_hint else str(error)
-    message = _EXTRA.sub(lambda found: _requirement(found[1]), text)
+    message = error.message if with_hint else str(error)
     print_message(f"bao-backup: {error.reason}: {message}")
     if verbose and error.details:
         print_message(error.details)
@@ -125,35 +122,6 @@ def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool
 
         print_message("".join(traceback.format_exception(error.__cause__)).rstrip())
     return error.exit_code
-
-
-def _requirement(extras: str) -> str:
-    """What pip needs to install these extras from this program's origin: an index, git, a folder or a wheel.
-
-    Source: PyPA specifications, "Recording the Direct URL Origin of installed distributions".
-    """
-    import json
-    import shlex
-    from importlib.metadata import PackageNotFoundError, distribution
-    from urllib.parse import unquote, urlsplit
-
-    name = "bao-backup"
-    try:
-        origin = json.loads(distribution(name).read_text("direct_url.json") or "{}")
-    except (PackageNotFoundError, ValueError):
-        origin = {}
-    url = str(origin.get("url", ""))
-    if not url:
-        return f"'{name}[{extras}]'"  # from an index, which has the extras, too
-    if vcs := origin.get("vcs_info"):
-        url = url.replace("file:///", "file://localhost/", 1)  # older pip demands a host
-        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # the same commit: this must be no upgrade
-    if origin.get("subdirectory"):
-        url += f"#subdirectory={origin['subdirectory']}"
-    if not url.startswith("file:") or "#" in url:
-        return shlex.quote(f"{name}[{extras}] @ {url}")
-    path = unquote(urlsplit(url).path)
-    return shlex.quote(f"{path if os.path.exists(path) else 'PATH-OF-THE-WHEEL'}[{extras}]")
 
 
 def print_json(value: Any) -> None:

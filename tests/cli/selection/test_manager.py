@@ -55,7 +55,7 @@ def test_libraries_that_are_not_installed_are_named(command: tuple[str, ...], li
     assert (done.returncode, done.stdout) == (1, "")
     assert re.fullmatch(
         f"bao-backup: InvalidConfiguration: connect to Kubernetes: {library} is not installed; "
-        r"install the Kubernetes libraries: pip install '/.+\[operator\]'\n",
+        r"install the Kubernetes libraries: \S+ -m pip install '/.+\[operator\]'\n",
         done.stderr,
     )
 

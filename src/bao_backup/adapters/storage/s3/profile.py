@@ -72,7 +72,7 @@ def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) ->
         raise StorageLoginError(doing, f"AWS answers {code}", hint=hint) from None
     except MissingDependencyException:
         why = "a profile of aws login needs the library botocore[crt], which is not installed"
-        hint = "pip install 'botocore[crt]' beside bao-backup, or use aws configure export-credentials"
+        hint = "run pip install 'botocore[crt]' or use aws configure export-credentials"
         raise StorageLoginError(doing, why, hint=hint) from None
     except (BotoCoreError, OSError, ValueError) as error:  # the last two: of a `credential_process`
         why = f"the profile gives no keys ({type(error).__name__})"
