@@ -26,6 +26,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.local import settings_from_document, settings_of_copy
 from bao_backup.core.resolve.overrides import server_with
+from bao_backup.core.restore.backup_choice import with_latest_spelled_out
 from bao_backup.core.restore.settings import (
     DEFAULT_DEADLINE,
     BackupChoice,
@@ -182,7 +183,7 @@ def deadline_of(choice: RestoreChoice) -> timedelta:
 def _backup_choice(choice: RestoreChoice, prefix: str) -> BackupChoice:
     before = parse_moment(choice.before, datetime.now(UTC)) if choice.before else None
     key = choice.key if "/" in choice.key or not choice.key else f"{prefix}/{choice.key}"
-    return BackupChoice(
+    chosen = BackupChoice(
         key=key,
         latest=choice.latest,
         before=before,
@@ -191,6 +192,7 @@ def _backup_choice(choice: RestoreChoice, prefix: str) -> BackupChoice:
         version=choice.version,
         cluster_id=choice.cluster_id,
     )
+    return with_latest_spelled_out(chosen, prefix)
 
 
 # --- with a document ---------------------------------------------------------------------------

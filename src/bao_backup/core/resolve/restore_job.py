@@ -28,6 +28,7 @@ from bao_backup.core.resolve.job import (
     login_problems,
 )
 from bao_backup.core.resolve.run import IN_POD, own_deadline, server_access
+from bao_backup.core.restore.backup_choice import with_latest_spelled_out
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, OtherSource, RestoreSettings
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
 
@@ -58,7 +59,7 @@ def restore_settings_from_documents(
         raise DocumentError(f"make a Job from the restore {name}", problems)
     safety, backup = safety_target(restore, cluster), cluster.spec.backup
     signs = safety is not None and backup is not None and backup.signing is not None
-    others = _other_sources(restore, cluster)
+    others, place = _other_sources(restore, cluster), _place(source, cluster, IN_POD.storage)
     return RestoreSettings(
         namespace=cluster.metadata.namespace,
         name=cluster.metadata.name,
@@ -67,8 +68,8 @@ def restore_settings_from_documents(
         # The same for every start, even if the Job must be created again.
         accepted=restore.metadata.creation_timestamp,
         bao=server_access(cluster, login, IN_POD, audience=audience),
-        choice=_backup_choice(restore.spec.source),
-        source=_place(source, cluster, IN_POD.storage),
+        choice=with_latest_spelled_out(_backup_choice(restore.spec.source), place.prefix),
+        source=place,
         other_sources=others,
         unattended=bool(others),
         initialize=restore.spec.initialize,

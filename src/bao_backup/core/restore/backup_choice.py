@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import datetime
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import KINDS_BY_NAME, parse_key
@@ -36,6 +38,13 @@ def check_backup_choice(settings: RestoreSettings) -> None:
         raise ConfigurationError("choose a backup", "a file and a store are given")
     if not choice.file and settings.source is None:
         raise ConfigurationError("choose a backup", "no store is given to find it in")
+
+
+def with_latest_spelled_out(choice: BackupChoice, prefix: str) -> BackupChoice:
+    """The key "latest", as other commands take it, gets the same checks as the selection `latest`."""
+    if choice.key.removeprefix(f"{prefix}/") != "latest":
+        return choice
+    return replace(choice, key="", latest=True)
 
 
 def candidates(

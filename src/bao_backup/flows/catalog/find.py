@@ -137,6 +137,8 @@ def complete_key(
     Only such a part needs a LIST. The name may also be that of another tool's snapshot, as for `find_other`.
     Raises as `find_backup`.
     """
+    if "/" not in key and not _is_found(store, key):  # an OpenBaoRestore may give the name alone
+        key = f"{prefix}/{key}"
     folder, _, name = key.rpartition("/")
     if is_backup_key(key):
         if folder != prefix:

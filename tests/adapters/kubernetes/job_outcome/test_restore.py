@@ -111,6 +111,17 @@ def test_the_executors_own_word_counts_before_all(outcome: Outcome) -> None:
     assert result_of(nameless, ended) == said
 
 
+@pytest.mark.parametrize("outcome", Outcome)
+@pytest.mark.parametrize(
+    "asked", ["1a2b3c4d", "a/b/1a2b3c4d", "a/b/2026-11-22T02", "a/b/c.snap", "c.snap.age"]
+)
+def test_the_result_counts_however_the_backup_was_named(asked: str, outcome: Outcome) -> None:
+    """The run reports the key that it found for a short id, a part of a name, or an encrypted copy."""
+    said = result(outcome, key="a/b/c.snap.age")
+    job = failed_job(annotations={"openbao.org/backup-key": asked})
+    assert result_of(job, pod(terminated(0, message=message(said)))) == said
+
+
 def clean(reason: str = "StorageDenied", exit_code: int = 5, finished: float = 800, **more: Any) -> Json:
     """A second pod with a result, later than all others."""
     said = replace(result(Outcome.FAILED, finished=finished), reason=reason, exit_code=exit_code, **more)

@@ -35,6 +35,13 @@ def with_dead_primary(site):
     return {"other_sources": (OtherSource(name="far", location=far, fallback=True),), "unattended": True}
 
 
+@pytest.mark.parametrize("part", [slice(None), slice(-13, -5), slice(13)], ids=["name", "short id", "hour"])
+def test_a_name_without_its_folder_finds_the_backup(site, run_job, part):
+    """An applied OpenBaoRestore passes it on as it was typed."""
+    result, _ = run_job(choice=BackupChoice(key=site.key.rpartition("/")[2][part]))
+    assert (result["outcome"], result["key"]) == ("Succeeded", site.key)
+
+
 def test_a_failed_lookup_names_fields_and_keeps_its_warnings(run_job, with_dead_primary):
     """Neither the result nor the log names an option."""
     result, log = run_job(**with_dead_primary, choice=BackupChoice(latest=True))

@@ -54,6 +54,16 @@ def test_the_refusal_prints_the_restore_of_the_fuller_backup(site, full, picked)
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 
 
+@pytest.mark.parametrize("picked", [(), ("--target-name", "primary")])
+def test_the_key_latest_is_refused_like_the_option(site, full, picked):
+    """Other commands take this word for a key, so people give it here, too."""
+    lose_all(site, "new")
+    refused = site.command("restore", "--key", "latest", "--yes", *picked)
+    assert (refused.code, site.cluster.submissions) == (6, 0)
+    again = printed(refused.complaint)
+    assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
+
+
 def test_a_secondary_target_shows_the_loss_if_the_primary_one_was_lost_too(site, full):
     """The primary target holds nothing but the empty server's backup, so it has no mark."""
     shutil.rmtree(site.world.target / "default")

@@ -242,7 +242,12 @@ def _unknown_result(reported: Result, inferred: Result) -> Result:
 
 
 def _is_about(job: Job, result: Result) -> bool:
-    """Whether the result is about the Job's own backup. A failed run may not know its key."""
+    """Whether the result is about the Job's own backup. A failed run may not know its key.
+
+    A restore's Job has only the name that was asked for, such as a short id. Its run finds the key.
+    """
+    if _restores(job):
+        return True
     key = job.metadata.annotation(names.KEY)
     return not key or result.key == key or (not result.key and not result.succeeded)
 
