@@ -88,8 +88,16 @@ class GivenShares:
     def _ask(self, first: int, threshold: int) -> list[bytes]:
         last = max(first, threshold)
         of = f" of the namespace {self._namespace[:-1]}" if self._namespace else ""
+        typed: list[bytes] = []
         with self._reporter.aside():
-            return [ask_share(f"Unseal key {n} of {last}{of}", self._stop) for n in range(first, last + 1)]
+            while (number := first + len(typed)) <= last:
+                share = ask_share(f"Unseal key {number} of {last}{of}", self._stop)
+                # If files have enough keys, a repeated one does no harm, and the person may have no other.
+                if first <= threshold and share in (*(self._read or ()), *typed):
+                    print_message("That key was given already. Enter another one.")
+                else:
+                    typed.append(share)
+        return typed
 
 
 def _read_place(place: str) -> bytes | dict[str, bytes]:
