@@ -136,6 +136,7 @@ def test_a_signal_while_a_person_thinks_ends_it(run: RestoreRun) -> None:
     ended = run.end()
     assert (ended.result.exit_code, ended.result.reason) == (7, "Interrupted")
     assert (run.site.cluster.submissions, run.held) == (0, [])
+    assert "the backup was not sent" in ended.result.message
 
 
 @pytest.mark.parametrize("words", ["backing up the old data", "sending"])

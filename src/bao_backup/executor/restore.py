@@ -171,6 +171,8 @@ def execute_restore(
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
         known = error if isinstance(error, BaoBackupError) else _unforeseen(settings, flow, error)
+        if known.hint == InterruptedRunError.default_hint and not flow.submitted:
+            known.hint = "the backup was not sent to the server; run it again"
         result = failed(
             known,
             started=started,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 from math import inf
 
@@ -38,11 +39,16 @@ def pause_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
     context.cancellation.wait(seconds)
 
 
-def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) -> Leader:
+def wait_for_leader(
+    bao: Bao,
+    context: RunContext,
+    policy: LeaderRetryPolicy,
+    on_wait: Callable[[LeaderError], None] = lambda _error: None,
+) -> Leader:
     """Ask the servers until there is a leader. From here on, `bao` waits for rate limits within this run.
 
-    Each new reason to wait is reported once. Shortly before the run's deadline, the wait ends with the
-    servers' last answers.
+    Each new reason to wait is reported once, and passed to `on_wait`. Shortly before the run's deadline, the
+    wait ends with the servers' last answers.
 
     Raises LeaderError after the wait, or at once if waiting does not help.
     """
@@ -74,6 +80,7 @@ def wait_for_leader(bao: Bao, context: RunContext, policy: LeaderRetryPolicy) ->
             if error.why != reported:
                 reporter.report(f"waiting for a leader: {error.why} (up to {allowed:g} s{more})")
                 reported = error.why
+                on_wait(error)
             try:
                 cancellation.wait(nap)
             except DeadlineError:  # a pause may last longer than it should

@@ -478,6 +478,8 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
         with pytest.raises(LeaderError) as caught:
             site.run(bao=site.slow())
         assert hint in caught.value.hint
+        # Nobody should wait five minutes to learn of --init.
+        assert (caught.value.hint in site.reporter.words) == (state is NodeState.NOT_INITIALISED)
         site.check(data="new", submissions=0, safety=False)
 
 

@@ -110,17 +110,20 @@ def _is_without_document(source: ClusterSelection) -> bool:
     return source.config is None or (source.target is not None and not source.config_by_hand)
 
 
-def with_server_of_shell(source: ClusterSelection, choice: RestoreChoice) -> RestoreChoice:
+def with_server_of_shell(
+    source: ClusterSelection, choice: RestoreChoice, *, without_login: str = ""
+) -> RestoreChoice:
     """Without a document, add the server and the login that `bao` has in this shell, as `backup` does.
 
-    Raises ConfigurationError for an invalid address, and for a missing token.
+    Raises ConfigurationError for an invalid address, and for a missing token: `without_login` is then added
+    to the hint.
     """
     if not _is_without_document(source):
         return choice
     options = ServerOptions(choice.to, choice.ca_file, choice.server_name, choice.token_file)
     if choice.initialize:  # it needs no login
         return _with_connection(choice, select_connection(options, os.environ))
-    selected = select_server(options, os.environ, Path.home())
+    selected = select_server(options, os.environ, Path.home(), without_login=without_login)
     if selected is None:
         return choice
     server = selected.settings
@@ -244,7 +247,8 @@ def _former_addresses(document: OpenBaoCluster, secrets: str, choice: RestoreCho
     if not (choice.initialize and choice.to) or document.spec.connection is None:
         return ()
     addresses = settings_from_document(document, secrets).bao.connection.addresses
-    return tuple(address for address in addresses if address not in choice.to)
+    given = {parse_address(address).place for address in choice.to}
+    return tuple(address for address in addresses if parse_address(address).place not in given)
 
 
 def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> tuple[OtherSource, ...]:

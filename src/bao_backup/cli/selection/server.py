@@ -133,11 +133,17 @@ def require_connection(options: ServerOptions, environment: Mapping[str, str]) -
 
 
 def select_login(
-    connection: ConnectionSpec, options: ServerOptions, environment: Mapping[str, str], home: Path
+    connection: ConnectionSpec,
+    options: ServerOptions,
+    environment: Mapping[str, str],
+    home: Path,
+    *,
+    without_login: str = "",
 ) -> ServerAccess:
     """These servers, with the place of the token in the order of OpenBao's own commands. It is not read yet.
 
     Certificates are verified, whatever BAO_SKIP_VERIFY says. Raises ConfigurationError if there is no token.
+    Its hint ends with `without_login`, the command's way to do without one.
     """
 
     def access(source: str, file: Path | str = "") -> ServerAccess:
@@ -154,12 +160,13 @@ def select_login(
         return replace(access(f"the token helper {helper} in {named_by}"), token_helper=helper)
     if not (home / TOKEN_FILE).is_file():
         why = "there is no --token-file, no BAO_TOKEN, no token helper, and no ~/.vault-token"
-        raise ConfigurationError("log in to the server", why, hint="run bao login, or give --token-file FILE")
+        hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", without_login)))
+        raise ConfigurationError("log in to the server", why, hint=hint)
     return access("~/.vault-token", home / TOKEN_FILE)
 
 
 def select_server(
-    options: ServerOptions, environment: Mapping[str, str], home: Path
+    options: ServerOptions, environment: Mapping[str, str], home: Path, *, without_login: str = ""
 ) -> SelectedServer | None:
     """The servers and the login. None if no server is named.
 
@@ -171,7 +178,8 @@ def select_server(
     for address in connection.addresses:
         parse_address(address)
     skip_verify = variables.get(_SKIP_VERIFY).lower() in _TRUE
-    settings = replace(select_login(connection, options, environment, home), skip_verify=skip_verify)
+    login = select_login(connection, options, environment, home, without_login=without_login)
+    settings = replace(login, skip_verify=skip_verify)
     named, ca_variable = variables.named, "CACERT" if variables.get("CACERT") else "CAPATH"
     sources = (
         ("address", " ".join(connection.addresses), "--address" if options.addresses else named("ADDR")),

@@ -21,6 +21,8 @@ from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 
 _NOT_AGAIN = "do not restore again"
+#: How the refusals that all restores share say that the server is untouched.
+_NOT_RESTORED = "nothing was restored"
 
 
 class InitStage(Enum):
@@ -42,6 +44,7 @@ class InitStage(Enum):
 def explain_failure(error: BaoBackupError, stage: InitStage, proposal: InitProposal | None) -> BaoBackupError:
     """The error that ends the run at this stage. Its hint says the server's state, and what to do."""
     if proposal is None or stage is InitStage.UNTOUCHED:
+        error.hint = error.hint.replace(_NOT_RESTORED, UNCHANGED)
         return _with_hint(error, error.hint if UNCHANGED in error.hint else _then(UNCHANGED, error, ""))
     first = proposal.new_nodes[0]
     if stage in (InitStage.INITIALIZING, InitStage.INITIALIZED):

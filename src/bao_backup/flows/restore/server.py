@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from bao_backup.core.errors.server import LeaderError, LeaderLostError
 from bao_backup.core.restore.health import HealthSample
 from bao_backup.core.restore.preconditions import no_leader_error
-from bao_backup.core.server.nodes import Leader
+from bao_backup.core.server.nodes import Leader, NodeState
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.restore.login import RestoreLogin
 from bao_backup.flows.run_context import RunContext
@@ -66,11 +66,18 @@ class RestoreServer:
         # Once there was a leader, the addresses are right.
         policy = replace(self.retry_policy, refused_wait=inf) if self._leader_found else self.retry_policy
         try:
-            leader = wait_for_leader(self.bao, self._context, policy)
+            leader = wait_for_leader(self.bao, self._context, policy, self._advise)
         except LeaderError as error:
             raise no_leader_error(self.bao.nodes(), error) from error
         self._leader_found = True
         return leader
+
+    def _advise(self, error: LeaderError) -> None:
+        """Say at once what new servers need: they get no leader by waiting."""
+        if self._leader_found or NodeState.NOT_INITIALISED.value not in error.why:
+            return
+        if (explained := no_leader_error(self.bao.nodes(), error)) is not error:
+            self._context.reporter.report(explained.hint)
 
     def sample(self) -> HealthSample:
         """The state of each node now."""

@@ -132,6 +132,15 @@ def test_what_was_asked_about_is_not_told_again(site: RestoreWorld, answer: str,
         assert terminal.shown.count("warning: ") == asked
 
 
+def test_with_yes_each_warning_is_shown_once(site: RestoreWorld) -> None:
+    """The proposal has them, so the end does not repeat them."""
+    with_warnings(site)
+    shown = site.command("restore", "--latest", "--force", "--yes").err.splitlines()
+    warnings = [line for line in shown if line.startswith("warning: ")]
+    assert warnings
+    assert len(warnings) == len(set(warnings))
+
+
 def test_what_to_do_next_follows_the_outcome(site: RestoreWorld) -> None:
     """After a restore into a new server, the server has the backup, and the next step is to restart it."""
     with_warnings(site)

@@ -10,6 +10,7 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
         (("--unseal-keys", "-"), "--unseal-keys is only for --init"),
         (("--init", "--accept-other-keys"), "leave --accept-other-keys out"),
         (("--init", "--find-out"), "takes neither --init nor --unseal-keys"),
+        (("--init", "--former", "5c7ad90e"), "leave --former out"),
         (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),
     ],
 )
@@ -35,3 +36,4 @@ def test_the_backup_of_an_emptier_new_cluster_is_not_taken_unattended(site):
     assert refused.code == 6
     assert full in refused.complaint
     assert "--init" in refused.complaint
+    assert refused.complaint.count("nothing was") == 1

@@ -49,6 +49,8 @@ from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
 
+_NEW_SERVERS = "if the servers are new and not initialised, add --init, which needs no login"
+
 
 @dataclass
 class PersonOrder(RestoreOrder):
@@ -79,7 +81,7 @@ class PersonOrder(RestoreOrder):
         if not self.yes and not is_terminal():
             hint = "run it on a terminal, or confirm with --yes"
             raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
-        self.choice = with_server_of_shell(self.source, self.choice)
+        self.choice = with_server_of_shell(self.source, self.choice, without_login=_NEW_SERVERS)
         self.settings = replace(settings_of(self.source, self.choice), unattended=self.yes)
         _check_files(self.choice)
         self._check_manager(self.settings)
@@ -112,10 +114,10 @@ class PersonOrder(RestoreOrder):
         )
         for line in lines:
             reporter.report(line)
+        self.seen = proposal.warnings
         if self.yes:
             return
         named = f"{proposal.namespace}/{proposal.name}"
-        self.seen = proposal.warnings
         doing, hint = f"restore {named}", "nothing was changed"
         try:
             with reporter.aside(), stop.paused():

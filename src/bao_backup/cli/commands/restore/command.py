@@ -220,10 +220,13 @@ def restore_command(
     """
     output, result = given["output"], given["result"]
     check_empty(_DOING, given)
+    if given["former"] and given["initialize"] and not given["find_out"]:
+        why = "--former names the safety backup of an earlier restore, and new servers have none"
+        raise ConfigurationError(_DOING, why, hint="leave --former out; --key KEY selects the backup")
+    if given["find_out"] and (given["initialize"] or given["unseal_keys"]):
+        why = "--find-out restores nothing, and takes neither --init nor --unseal-keys"
+        raise ConfigurationError(_DOING, why, hint="leave them out")
     if given["find_out"] or given["former"]:
-        if given["initialize"] or given["unseal_keys"]:
-            why = "--find-out restores nothing, and takes neither --init nor --unseal-keys"
-            raise ConfigurationError(_DOING, why, hint="leave them out")
         there = load("bao_backup.cli.commands.restore.find_out")
         there.find_out(source, manager, _choice(given), given, output)
         return 0

@@ -21,7 +21,7 @@ from bao_backup.terminal.warnings import collecting_warnings
 class RestoreOrder(ABC):
     """The settings of a restore, its confirmation, and the last lines of its output."""
 
-    #: The warnings that a person has confirmed. They are not repeated.
+    #: The warnings that a person was shown with the proposal. They are not repeated.
     seen: tuple[str, ...] = ()
 
     @property
