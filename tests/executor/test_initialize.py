@@ -270,3 +270,35 @@ def test_both_families_of_a_host_are_one_node():
         ]
     ]
     assert sort_nodes(answers) == ((answers[0], answers[4]), (answers[1],))
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "count"),
+    [
+        ("https://127.0.0.1:8200", "https://127.0.0.1:8200/", 1),
+        ("https://127.0.0.1:8200", "https://localhost:8200", 1),
+        ("https://bao.example", "https://BAO.example:443", 1),
+        ("https://127.0.0.1:8200", "https://localhost:8202", 2),
+        ("https://a.example", "https://b.example", 2),
+        ("https://127.0.0.1", "https://b.example", 2),
+        ("https://bao.example/a", "https://bao.example/b", 2),
+    ],
+)
+def test_spellings_of_an_address_are_one_node(first, second, count):
+    """One proxy may serve several nodes, by name or by path."""
+    answers = tuple(
+        NodeStatus(address=address, ip="127.0.0.1", state=NodeState.NOT_INITIALISED)
+        for address in (first, second)
+    )
+    assert sort_nodes(answers) == (answers[:count], ())
+
+
+def test_another_name_of_the_first_node_does_not_join_it(run):
+    """That only shows when the first node leads."""
+    run.check_keys = None
+    _, alias, other = run.servers.nodes
+    alias.status = lambda: replace(run.first.status(), address=alias.address)
+    result = run.end()
+    assert result.exit_code == 0
+    assert (alias.address in result.next_step, other.address in result.next_step) == (False, True)
+    assert any(warning.startswith(f"{alias.address} reaches the same server") for warning in result.warnings)

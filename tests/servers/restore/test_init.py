@@ -1,6 +1,8 @@
 """`restore --init` into real servers that are not initialised."""
 
+import os
 import signal
+import sys
 from contextlib import ExitStack
 from types import SimpleNamespace
 
@@ -11,6 +13,7 @@ from tests.harness.openbao.seals import static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT
 from tests.harness.process import wait_until
 from tests.servers.program import Site, Witness
+from tests.terminal.keyboard import Keyboard
 
 from bao_backup import api
 
@@ -120,11 +123,12 @@ def test_without_keys_the_server_waits_for_them_and_needs_no_restart(site, lost,
     """A second run is refused, and any three of the old keys open the server."""
     cluster = new()
     (node,) = cluster.nodes
-    ended = begin(site, lost, cluster, "--from", lost.file, "-o", "json").wait(120)
+    ended = begin(site, lost, cluster, "--from", lost.file, "--to", f"{node.url}/", "-o", "json").wait(120)
     assert ended.code == 0, ended.err
     result = ended.json
     assert (result["reason"], result["awaitingKeys"]) == ("RestoreAwaitingKeys", True)
     assert "3 of the 5 unseal keys" in result["nextStep"]
+    assert "raft join" not in result["nextStep"]
     assert result["restoredNode"]["name"] == node.name
     assert node.health() == SEALED
     again = begin(site, lost, cluster).wait()
@@ -148,6 +152,7 @@ def test_refusals_leave_the_server_new_and_then_the_api_restores(site, lost, new
         "KeysUnusable": begin(site, lost, cluster, "--unseal-keys", few),
         "KeysRefused": begin(site, lost, cluster, "--unseal-keys", foreign),
         "ServerUntrusted": begin(site, lost, cluster, "--server-name", "other.example"),
+        "WrongAddress": begin(site, lost, cluster, "--to", node.url.replace("https:", "http:")),
         "AlreadyInitialized": site.begin("restore", *by_document),
     }
     for reason, running in refusals.items():
@@ -161,6 +166,27 @@ def test_refusals_leave_the_server_new_and_then_the_api_restores(site, lost, new
     done = backups.initialize("latest", server, unseal_keys=lost.keys_file, confirm=lambda p: p.has_keys)
     assert (done.leader.cluster_id, done.awaiting_keys, done.next_steps) == (lost.cluster_id, False, ())
     assert_serves(cluster, lost)
+
+
+def test_a_key_that_is_typed_twice_is_asked_for_again(lost, new, tmp_path):
+    """The other key holders need not start over."""
+    cluster = new()
+    words = ["restore", "--target", lost.target, "--latest", "--init", "--unseal-keys", "-"]
+    words += ["--to", cluster.nodes[0].url, "--ca-file", str(cluster.ca_file)]
+    variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "STATE_DIRECTORY": str(tmp_path)}
+    with Keyboard([sys.executable, "-m", "bao_backup", *words], variables) as person:
+        for number, key in ((1, 0), (2, 0), (2, 1), (3, 2)):
+            person.expect(f"Unseal key {number} of 3")
+            person.type(f"{lost.keys[key]}\n")
+        person.expect("the given keys open the backup")
+    assert "That key was given already" in person.screen
+
+
+def test_without_a_login_a_plain_restore_points_to_init(site, lost):
+    """Nobody can log in to a new server."""
+    words = ("--target", lost.target, "--latest", "--to", "https://127.0.0.1:9", "--yes")
+    ended = site.begin("restore", *words).wait()
+    assert (ended.code, "add --init, which needs no login" in ended.err) == (1, True), ended.err
 
 
 def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, new):

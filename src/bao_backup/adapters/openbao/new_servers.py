@@ -278,6 +278,7 @@ def _status_of(answer: HealthAnswer) -> NodeStatus:
         initialized=initialized.get(answer.state),
         # A name that does not resolve is a lasting failure, too.
         tls_mismatch=answer.untrusted or (answer.lasting and bool(place.ip or answer.answered)),
+        untrusted=answer.untrusted,
         version=leader.version if leader else "",
         product=leader.product if leader else "",
         cluster_id=leader.cluster_id if leader else "",

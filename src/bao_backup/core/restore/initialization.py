@@ -4,10 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import AlreadyInitializedError, OtherSealError
-from bao_backup.core.errors.server import LeaderError, NoSnapshotsError, ServerUntrustedError
+from bao_backup.core.errors.server import (
+    LeaderError,
+    NoSnapshotsError,
+    ServerAddressError,
+    ServerUntrustedError,
+)
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
@@ -104,17 +112,18 @@ def refuse_initialized(nodes: Sequence[NodeStatus]) -> None:
     if all(node.state is NodeState.SEALED for node in nodes if node.initialized):
         hint = (
             f"{UNCHANGED}; if a sealed server has the data that you want, as after an earlier restore, unseal"
-            " it, and let new nodes join it; if its data is of no use, stop the servers and empty their data"
-            " folders"
+            " it, and let new nodes join it; if it has joined a living cluster by its retry_join, only unseal"
+            " it; if its data is of no use, stop the new servers and empty their data folders"
         )
     raise AlreadyInitializedError(_DOING, "; ".join(found), hint=hint)
 
 
 def refuse_unverified(nodes: Sequence[NodeStatus]) -> None:
-    """Raise ServerUntrustedError if something listens that cannot be asked: it may be initialised."""
+    """Raise a LeaderError if something listens that cannot be asked: it may be initialised."""
     found = [f"{node.name}: {node.description}" for node in nodes if node.tls_mismatch]
     if found:
-        raise ServerUntrustedError("find out whether the servers are initialised", "; ".join(found))
+        kind = ServerUntrustedError if any(node.untrusted for node in nodes) else ServerAddressError
+        raise kind("find out whether the servers are initialised", "; ".join(found))
 
 
 def no_server_error(nodes: Sequence[NodeStatus]) -> LeaderError:
@@ -127,13 +136,49 @@ def no_server_error(nodes: Sequence[NodeStatus]) -> LeaderError:
 def sort_nodes(nodes: Sequence[NodeStatus]) -> tuple[tuple[NodeStatus, ...], tuple[NodeStatus, ...]]:
     """The new nodes, and the addresses without one.
 
-    A host with IPv4 and IPv6 addresses is one node, so only one family of each address counts.
+    A host with IPv4 and IPv6 addresses is one node, so only one family of each address counts. Of
+    several spellings of an address, the first one counts.
     """
     new = [node for node in nodes if node.state is NodeState.NOT_INITIALISED]
     on_ipv4 = {node.address for node in new if ":" not in node.ip}
     on_ipv6 = {node.address for node in new} - on_ipv4
-    counted = [node for node in nodes if node.address not in (on_ipv4 if ":" in node.ip else on_ipv6)]
+    by_place: dict[tuple[object, ...], NodeStatus] = {}
+    for node in nodes:
+        if node.address not in (on_ipv4 if ":" in node.ip else on_ipv6):
+            by_place.setdefault((_place_of(node), node in new), node)
+    counted = by_place.values()
     return tuple(node for node in counted if node in new), tuple(node for node in counted if node not in new)
+
+
+def _place_of(node: NodeStatus) -> tuple[object, ...]:
+    """The same value for all spellings of a node's address.
+
+    Two names of one IP address stay apart, since a proxy may serve several nodes by name.
+    """
+    host, port, path = parse_address(node.address).place
+    return (node.ip if node.ip and host == "localhost" else host), node.ip, port, path
+
+
+def without_aliases(proposal: InitProposal, answers: Sequence[NodeStatus]) -> InitProposal:
+    """The proposal without further addresses of the first node. `answers` are those of its new nodes.
+
+    New servers all answer alike. Once the first one leads, no other one can answer as that leader.
+    """
+    first, *others = proposal.new_nodes
+    leader, *responses = answers
+    aliases = [
+        node
+        for node, response in zip(others, responses, strict=True)
+        if response.state is NodeState.ACTIVE
+        and leader.state is NodeState.ACTIVE
+        and response.cluster_id == leader.cluster_id
+    ]
+    warnings = (f"{node.name} reaches the same server as {first.name}, so it is left out" for node in aliases)
+    return replace(
+        proposal,
+        new_nodes=tuple(node for node in proposal.new_nodes if node not in aliases),
+        warnings=(*proposal.warnings, *warnings),
+    )
 
 
 def check_node(node: NodeStatus, inventory: Inventory, seal: Seal) -> None:

@@ -18,6 +18,8 @@ class NodeStatus(Value, frozen=True, kw_only=True):
     initialized: bool | None = None
     #: Whether something listens there that cannot be asked with these TLS settings.
     tls_mismatch: bool = False
+    #: Whether the cause of that is its certificate, which does not verify.
+    untrusted: bool = False
     version: str = ""
     #: "OpenBao" or "Vault". Empty if it is unknown.
     product: str = ""

@@ -37,6 +37,7 @@ from bao_backup.core.restore.initialization import (
     refuse_unverified,
     seal_of_backup,
     sort_nodes,
+    without_aliases,
 )
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.node_status import NodeStatus
@@ -208,6 +209,7 @@ class InitFlow:
         node = self._servers.node(proposal.new_nodes[0])
         self._first = first = FirstNode(node, proposal, self._source, self._context, self._retry)
         member = first.initialize()
+        self._proposal = proposal = self._drop_aliases(proposal)
         status = first.restore()
         if status.state is NodeState.SEALED and self._keys.shares:
             status = first.unseal(self._keys.shares)
@@ -248,6 +250,13 @@ class InitFlow:
             restart_required=proposal.seal.automatic,
             joined=tuple(other.name for other in others if other.is_unsealed),
         )
+
+    def _drop_aliases(self, proposal: InitProposal) -> InitProposal:
+        """Leave out the addresses that turn out to lead to the first node, and warn of them."""
+        answers = [self._servers.node(node).status() for node in proposal.new_nodes]
+        remaining = without_aliases(proposal, answers)
+        self.warnings += remaining.warnings[len(proposal.warnings) :]
+        return remaining
 
 
 def _as_leader(node: NodeStatus) -> Leader:
