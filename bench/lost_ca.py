@@ -1,8 +1,10 @@
-"""`secrets restore --enable` of a disabled PKI engine with many certificates, in a real OpenBao."""
+"""`secrets restore --enable` of a disabled PKI engine with many revocations, in a real OpenBao."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import json
+import os
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -10,63 +12,116 @@ from cryptography import x509
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, program
 
-from bench.comparison import most_memory
+from bao_backup.flows.catalog.concurrent import CONCURRENCY
+from bench.comparison import most_memory, timed
 from bench.contenders import PROGRAM
 from bench.many_secrets import PEAK_LIMIT
-from bench.report import Row, Section, seconds
-from bench.usage.figures import ContenderError, measure
+from bench.report import Section
+from bench.usage.figures import ContenderError, Pair, Usage, measure
 
-#: One of so many certificates is revoked.
+RATIO_LIMIT = 3
+#: The first row has one in so many revocations, to show how the time grows.
 SHARE = 10
-MEANING = """\
-`secrets restore --enable` brings back a disabled PKI engine of OpenBao. Without `auto_rebuild`, as here, the
-server builds its CRL anew after each revocation, so the time grows with the square of their number."""
+MEANING = f"""\
+`secrets restore --enable` brings back a disabled PKI engine of OpenBao with the default `config/crl`.
+The peer is one `curl` with {CONCURRENCY} connections. It posts the same certificates to an engine with the CA
+and `auto_rebuild`, and rotates the CRL. It opens no backup, and reads nothing back."""
 
 
-def lost_ca(folder: Path, issued: int, say: Callable[[str], None]) -> Section:
-    """Issue so many certificates, revoke some, disable the engine, and restore it."""
-    file, keys = folder / "ca.snap", folder / "ca.keys"
+def lost_ca(folder: Path, revocations: int, say: Callable[[str], None]) -> Section:
+    """Revoke so many certificates, disable the engine, and restore it."""
+    rows, usages, revoked = [], [], dict[int, str]()
     with RaftCluster(folder / "ca-server", program(OPENBAO)) as cluster:
-        say(f"issuing {issued:,} certificates")
-        authority, revoked = _fill(cluster, issued)
-        snapshot = cluster.leader().request("GET", "sys/storage/raft/snapshot", token=cluster.root_token)
-        file.write_bytes(snapshot.body)
-        keys.write_text(cluster.unseal_key)
-        cluster.ask("DELETE", "sys/mounts/pki")
-        shell = {"BAO_ADDR": cluster.addresses[0], "BAO_CACERT": str(cluster.ca_file)}
-        shell |= {"BAO_TOKEN": cluster.root_token, "XDG_STATE_HOME": str(folder), "HOME": str(folder)}
-        say(f"restoring {len(revoked):,} revocations")
-        options = ("--recursive", "--enable", "--unseal-keys", keys, "--yes", "--quiet")
-        ours = measure([(PROGRAM, "secrets", "restore", file, "pki/", *options)], shell, folder / "log")
-        crl = x509.load_pem_x509_crl(cluster.ask("GET", "pki/cert/crl")["data"]["certificate"].encode())
-    if not crl.is_signature_valid(authority.public_key()) or {each.serial_number for each in crl} != revoked:
-        raise ContenderError("the restored CRL is not that of the backup's CA with its revocations")
-    rows = [
-        Row(f"{issued:,} issued, {len(revoked):,} revoked", seconds(ours.wall), "", ours.wall, None, " s"),
-        most_memory("peak memory", [ours], PEAK_LIMIT),
-    ]
+        engine = _Engine(cluster, folder)
+        for count, limit in ((revocations // SHARE, None), (revocations, RATIO_LIMIT)):
+            say(f"revoking {count:,} certificates")
+            revoked |= engine.revoke_new(count - len(revoked))
+            say(f"restoring {count:,} revocations")
+            usages.append(engine.restore(revoked))
+            say(f"posting {count:,} revocations with curl")
+            rows.append(timed(f"{count:,} revocations", [Pair(usages[-1], engine.post(revoked))], limit))
+    rows.append(most_memory("peak memory", usages, PEAK_LIMIT))
     return Section("Restoring a PKI engine", MEANING, rows)
 
 
-def _fill(cluster: RaftCluster, issued: int) -> tuple[x509.Certificate, set[int]]:
-    """The CA of a new engine, and the serial numbers that it has revoked."""
-    node = cluster.leader()
+class _Engine:
+    """The engine `pki/` with one CA. Revocations are given as serial number -> certificate in PEM."""
 
-    def put(path: str, body: dict[str, object]) -> dict[str, str]:
-        return (node.ask("PUT", path, body, token=cluster.root_token) or {}).get("data") or {}
+    def __init__(self, cluster: RaftCluster, folder: Path) -> None:
+        self._cluster, self._node, self._folder = cluster, cluster.leader(), folder
+        self._put("sys/mounts/pki", {"type": "pki"})
+        root = {"common_name": "root", "key_type": "ec", "ttl": "240h"}
+        self._root = self._put("pki/root/generate/exported", root)
+        self._put("pki/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "24h"})
 
-    def issue(number: int) -> int | None:
-        serial = put("pki/issue/web", {"common_name": f"host-{number}.test"})["serial_number"]
-        if number % SHARE:
-            return None
-        put("pki/revoke", {"serial_number": serial})
-        return int(serial.replace(":", ""), 16)
+    def revoke_new(self, count: int) -> dict[int, str]:
+        """Issue and revoke so many certificates."""
 
-    put("sys/mounts/pki", {"type": "pki"})
-    root = put("pki/root/generate/internal", {"common_name": "root", "key_type": "ec", "ttl": "240h"})
-    put("pki/roles/web", {"allow_any_name": True, "key_type": "ec", "ttl": "24h"})
-    put("pki/config/crl", {"auto_rebuild": True})  # only to fill it quickly
-    with ThreadPoolExecutor(8) as pool:
-        revoked = {each for each in pool.map(issue, range(issued)) if each is not None}
-    put("pki/config/crl", {"auto_rebuild": False})
-    return x509.load_pem_x509_certificate(root["certificate"].encode()), revoked
+        def revoke(number: int) -> tuple[int, str]:
+            issued = self._put("pki/issue/web", {"common_name": f"host-{number}.test"})
+            self._put("pki/revoke", {"serial_number": issued["serial_number"]})
+            return int(issued["serial_number"].replace(":", ""), 16), issued["certificate"]
+
+        self._put("pki/config/crl", {"auto_rebuild": True})  # only to fill it quickly
+        with ThreadPoolExecutor(CONCURRENCY) as pool:
+            revoked = dict(pool.map(revoke, range(count)))
+        self._put("pki/config/crl", {"auto_rebuild": False})
+        return revoked
+
+    def restore(self, revoked: Mapping[int, str]) -> Usage:
+        """Take a snapshot, disable the engine, and measure its restore."""
+        cluster, folder = self._cluster, self._folder
+        file, keys = folder / "ca.snap", folder / "ca.keys"
+        file.write_bytes(
+            self._node.request("GET", "sys/storage/raft/snapshot", token=cluster.root_token).body
+        )
+        keys.write_text(cluster.unseal_key)
+        # The server deletes each certificate before it responds.
+        disabled = self._node.request("DELETE", "sys/mounts/pki", token=cluster.root_token, timeout=600)
+        self._node.content(disabled, "sys/mounts/pki")
+        shell = {"BAO_ADDR": cluster.addresses[0], "BAO_CACERT": str(cluster.ca_file)}
+        shell |= {"BAO_TOKEN": cluster.root_token, "XDG_STATE_HOME": str(folder), "HOME": str(folder)}
+        options = ("--recursive", "--enable", "--unseal-keys", keys, "--yes", "--quiet")
+        os.sync()
+        usage = measure([(PROGRAM, "secrets", "restore", file, "pki/", *options)], shell, folder / "log")
+        self._check("pki", revoked)
+        if cluster.ask("GET", "pki/config/crl")["data"]["auto_rebuild"]:
+            raise ContenderError("secrets restore has left auto_rebuild on")
+        return usage
+
+    def post(self, revoked: Mapping[int, str]) -> Usage:
+        """Measure the peer, in an engine of its own."""
+        cluster, name = self._cluster, f"peer-{len(revoked)}"
+        self._put(f"sys/mounts/{name}", {"type": "pki"})
+        bundle = f"{self._root['certificate']}\n{self._root['private_key']}"
+        self._put(f"{name}/issuers/import/bundle", {"pem_bundle": bundle})
+        self._put(f"{name}/config/crl", {"auto_rebuild": True})
+        url, posts, rotation = (
+            f"{cluster.addresses[0]}/v1/{name}",
+            self._folder / "posts",
+            self._folder / "rotation",
+        )
+        common = (
+            f'fail\nhttp1.1\ncacert = "{cluster.ca_file}"\nheader = "X-Vault-Token: {cluster.root_token}"\n'
+        )
+        bodies = (json.dumps(json.dumps({"certificate": pem})) for pem in revoked.values())
+        posts.write_text("next\n".join(f'{common}url = "{url}/revoke"\ndata = {body}\n' for body in bodies))
+        rotation.write_text(f'{common}url = "{url}/crl/rotate"\n')
+        script = f'curl --no-progress-meter -Z --parallel-max {CONCURRENCY} -K "$0" && curl -sS -K "$1"'
+        os.sync()
+        usage = measure([("sh", "-c", script, posts, rotation)], {}, self._folder / "log")
+        self._check(name, revoked)
+        return usage
+
+    def _check(self, name: str, revoked: Mapping[int, str]) -> None:
+        """Raise ContenderError unless the engine's CRL is signed by the CA, and has these revocations."""
+        authority = x509.load_pem_x509_certificate(self._root["certificate"].encode())
+        crl = x509.load_pem_x509_crl(
+            self._cluster.ask("GET", f"{name}/cert/crl")["data"]["certificate"].encode()
+        )
+        listed = {entry.serial_number for entry in crl}
+        if not crl.is_signature_valid(authority.public_key()) or listed != revoked.keys():
+            raise ContenderError(f"the CRL of {name}/ is not that of the CA with its revocations")
+
+    def _put(self, path: str, body: dict[str, object]) -> dict[str, str]:
+        return (self._node.ask("PUT", path, body, token=self._cluster.root_token) or {}).get("data") or {}

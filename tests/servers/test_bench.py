@@ -107,7 +107,7 @@ def test_secrets_and_the_status_page(tmp_path: Path) -> None:
     assert targets(found["fleet"]) == [5, 25]
     assert targets(found["secrets"]) == [None, None, 1.2, 1.2, None, 150]
     assert targets(found["recover"]) == [0.1, 150]
-    assert targets(found["pki"]) == [None, 150]
+    assert targets(found["pki"]) == [None, 3, 150]
     assert 0 < found["secrets"]["rows"]["peak memory"]["value"] < 150
 
 

@@ -1,11 +1,14 @@
 """PKI engines of real servers: what is restored issues, and what was revoked stays so."""
 
 import json
+import signal
+import subprocess
+import sys
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
-from tests.harness.http_server import json_response
+from tests.harness.http_server import HANG_UP, json_response
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.servers.recovery.accident import Accident
 from tests.servers.recovery.authority import (
@@ -215,11 +218,12 @@ def test_a_new_ca_of_the_same_name_is_kept(ca):
     ca.ask("DELETE", "ca/root")
     new = certificate_of(ca, root(ca, "main"))
 
-    refused = restore(ca, "ca/issuer/main")
+    refused, whole = restore(ca, "ca/issuer/main"), restore(ca, *WHOLE)
     done = restore(ca, "ca/issuer/main", "--into", "ca/issuer/former")
 
     assert refused.code != 0
     assert "another CA of this name" in refused.err
+    assert whole.code != 0
     assert done.code == 0, done.err
     issue(ca, "web").verify_directly_issued_by(new)
     issued = put(ca, "issuer/former/issue/web", {"common_name": "a.web.test"})["certificate"]
@@ -400,6 +404,60 @@ def test_a_refusal_keeps_only_its_own_ca_from_signing(ca, refused):
     assert again.code == 0, again.err
     issue(ca, "web").verify_directly_issued_by(main)
     assert listed(ca, "main", main) == {of_main.serial_number}
+
+
+@pytest.mark.parametrize("config", [None, {"expiry": "1h"}, {"expiry": "3600"}])
+def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
+    """`auto_rebuild` is on meanwhile, also for a short-lived CRL. After a kill, the next run puts it back."""
+    if config:
+        put(ca, "config/crl", config)
+    serials = {issue(ca, "web", revoked=True).serial_number for _ in range(3)}
+    authority, before = certificate_of(ca, "main"), ca.read("ca/config/crl")
+    disable(ca)
+    flags, running = [], []
+
+    def kill_after_a_revocation(request, forward):
+        if not request.path.endswith("/revoke"):
+            return forward()
+        flags.append(ca.read("ca/config/crl")["auto_rebuild"])
+        if len(flags) == 1:
+            forward()
+            running[0].kill()
+        return HANG_UP
+
+    with ca.front(kill_after_a_revocation) as proxy:
+        files = ("--token-file", ca.token, "--unseal-keys", ca.keys, "--to", proxy.url, "--enable", "--yes")
+        command = [sys.executable, "-m", "bao_backup", "secrets", "restore", ca.snapshot, *WHOLE, *files]
+        running.append(subprocess.Popen(command, stdin=subprocess.DEVNULL))
+        assert running[0].wait(60) == -signal.SIGKILL
+    assert set(flags) == {True}
+    assert ca.status("LIST", "ca/keys") == 404
+
+    done = restore(ca, *WHOLE)
+
+    assert done.code == 0, done.err
+    assert "this one puts it back" in done.err
+    assert ca.read("ca/config/crl") == before
+    assert listed(ca, "main", authority) == serials
+
+
+def test_a_revocation_alone_reaches_the_crl(ca):
+    """With `auto_rebuild`, the server would leave it off until the CRL is due."""
+    put(ca, "config/crl", CONFIG["crl"])
+    authority, certificate = certificate_of(ca, "main"), issue(ca, "web")
+    ca.back_up()
+    older = ca.snapshot.read_bytes()
+    put(ca, "revoke", {"certificate": certificate.public_bytes(Encoding.PEM).decode()})
+    disable(ca)
+    newer = ca.snapshot.read_bytes()
+
+    for snapshot, arguments in ((older, (*WHOLE, "--enable")), (newer, ("ca/cert/", "--recursive"))):
+        ca.snapshot.write_bytes(snapshot)
+        done = restore(ca, *arguments)
+        assert done.code == 0, done.err
+
+    assert listed(ca, "main", authority) == {certificate.serial_number}
+    assert ca.read("ca/config/crl")["auto_rebuild"]
 
 
 @pytest.fixture

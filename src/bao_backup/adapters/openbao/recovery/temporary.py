@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import hashlib
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
 from bao_backup.adapters.openbao.recovery.kind import Fields, StoredEngine
 from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
@@ -29,18 +30,22 @@ class _Marker:
         self._name = f"cubbyhole/bao-backup/{hashlib.sha256(path.encode()).hexdigest()}"
         self._path = ""
         self.exists = False
+        #: The earlier values of the fields that are changed together with the flag.
+        self.before: dict[str, Any] = {}
         # A token has a cubbyhole only in its own namespace, which is the mount's or one above it.
         above = [engine[: end + 1] for end, character in enumerate(engine[:-1]) if character == "/"]
         for home in ("", *above):
             reply = session.call(self._doing("read"), "GET", home + self._name)
             if reply.status == 200 or (reply.status == 404 and not reply.errors()):
                 self._path, self.exists = home + self._name, reply.status == 200
+                self.before = ((read_data(reply.body) or {}).get("data") or {}).get("before") or {}
                 break
 
-    def create(self) -> None:
+    def create(self, before: dict[str, Any]) -> None:
         """Write it if the token may: batch tokens have no cubbyhole, and the default policy grants it."""
-        if self._path and not self.exists:
-            body = {"path": self._flag_path}
+        current, self.before = self.exists and before == self.before, before
+        if self._path and not current:
+            body = {"path": self._flag_path, "before": before}
             self.exists = self._session.call(self._doing("write"), "POST", self._path, body).status < 300
 
     def delete(self) -> None:
@@ -85,6 +90,10 @@ class TemporaryFlag(Fields):
         """See `TemporarySetting`."""
         return not self._session.is_absent(self._engine)
 
+    def companions(self, fields: Mapping[str, Any]) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
+        """The values that other fields must have while the flag is on, given the server's fields."""
+        return {}
+
     def attach(self, backup: StoredEngine) -> None:
         """Find out whether an interrupted restore has left the flag on. Call it before all else."""
         self._on_in_backup = any(item.data.get(self.flag) for item in self.load(backup, None))
@@ -93,7 +102,7 @@ class TemporaryFlag(Fields):
     def read(self, name: str) -> dict[str, Any] | None:
         """The server's fields, as they will be when the flag is put back."""
         fields = super().read(name)
-        return fields | {self.flag: False} if fields and self._held else fields
+        return fields | self._original if fields and self._held else fields
 
     def write(self, item: Item, found: Found) -> str:
         """Write the backup's configuration. From then on, the flag has the backup's value for good."""
@@ -118,7 +127,7 @@ class TemporaryFlag(Fields):
             yield f"an interrupted restore has left {self.flag} on at {path}; this one puts it back"
         elif self._is_on():
             self._wanted = bool(writes)  # the backup's configuration may turn it off first
-            if self.protects and not self._on_in_backup:
+            if not self._on_in_backup:
                 yield (
                     f"{self.flag} is on at {path}, unlike in the backup. If an interrupted restore has left "
                     f"it so, run this when the restore is complete: {self._command}"
@@ -136,19 +145,22 @@ class TemporaryFlag(Fields):
     def prepare(self) -> None:
         """A new mount is open from its first moment, so nothing else should be left to do by then."""
         if self._wanted and self.protects and not self.is_mounted:
-            self._marker.create()
+            self._marker.create({})
             self._prepared = True
 
     def apply(self) -> str:
         """See `TemporarySetting`."""
         if not self._wanted or self._held:
             return ""
+        companions: dict[str, Any] = {}
         if not self._prepared:
-            if self._is_on():
+            fields = self._session.read(self.path(""), optional=True) or {}
+            if fields.get(self.flag):
                 return ""
-            self._marker.create()
+            companions = self.companions(fields)
+            self._marker.create({name: fields.get(name) for name in companions})
         self._held = True  # also if the response is lost
-        if not (refusal := self._turn(on=True)):
+        if not (refusal := self._set({self.flag: True} | companions)):
             return ""
         self._held = False
         return f"{self.flag} could not be turned on at {self.path('')} ({refusal}), so {self.without}"
@@ -156,7 +168,7 @@ class TemporaryFlag(Fields):
     def revert(self) -> str:
         """See `TemporarySetting`."""
         if self._held:
-            if refusal := self._turn(on=False):
+            if refusal := self._set(self._original):
                 return refusal
             self._held = False
         self._marker.delete()
@@ -176,17 +188,22 @@ class TemporaryFlag(Fields):
         return _Marker(self._session, self._engine, self.path(""))
 
     @property
-    def _command(self) -> str:
-        return f"bao write {shlex.quote(self.path(''))} {self.flag}=false"
+    def _original(self) -> dict[str, Any]:
+        return {self.flag: False} | self._marker.before
 
-    def _turn(self, *, on: bool) -> str:
-        """Write the flag, and read it back. Returns why the server has it otherwise, or ""."""
+    @property
+    def _command(self) -> str:
+        others = (f"{name}={value}" for name, value in self._marker.before.items())
+        return shlex.join(["bao", "write", self.path(""), f"{self.flag}=false", *others])
+
+    def _set(self, fields: Mapping[str, Any]) -> str:
+        """Write the flag with its companions, and read it back. Returns why that failed, or ""."""
         try:
-            refusal = self._session.post(self.path(""), {self.flag: on}, secrets=())
+            refusal = self._session.post(self.path(""), fields, secrets=())
         except (SecretNotWrittenError, SecretWriteUnknownError) as error:
             refusal = error.why
         stored = bool((self._session.read(self.path("")) or {}).get(self.flag))
-        return "" if stored == on else refusal or "the server has ignored the write"
+        return "" if stored == fields[self.flag] else refusal or "the server has ignored the write"
 
     def _is_on(self) -> bool:
         return bool((self._session.read(self.path(""), optional=True) or {}).get(self.flag))

@@ -24,13 +24,17 @@ from bao_backup.adapters.openbao.recovery.kinds.pki_issuers import Chains, Issue
 from bao_backup.adapters.openbao.recovery.kinds.pki_keys import Keys
 from bao_backup.adapters.openbao.recovery.kinds.pki_revocations import Crls, Revocations
 from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.recovery.fields import UnknownFieldsError, differing_fields, unknown_form
 from bao_backup.core.recovery.item import Item, Stage, same_value
 from bao_backup.core.recovery.pki import CEL_ROLE, CONFIGS, DEFAULT, ROLE_DEFAULTS, role_fields
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence
+from bao_backup.core.schedule.duration import parse_duration
 
 _Decoder = Callable[[bytes], dict[str, Any] | None]
 _CEL = "cel/roles/"
+_GRACE = "auto_rebuild_grace_period"
 _ACME, _CLUSTER = "config/acme", "config/cluster"
 
 
@@ -172,6 +176,21 @@ class Config(Referring):
         return [_CLUSTER, *(f"roles/{role}" for role in roles)]
 
 
+class CrlConfig(TemporaryFlag, Config):
+    """`config/crl`. Without `auto_rebuild`, a server reads all revocations again after each one."""
+
+    flag, covered, first_stage = "auto_rebuild", "cert/", REVOCATION_STAGE
+    without = "the server rebuilds its CRL after each revocation, which is slow for many"
+
+    def companions(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+        """Servers refuse the flag unless the grace period is shorter than the CRL's lifetime."""
+        try:
+            fits = parse_duration(str(fields.get(_GRACE))) < parse_duration(str(fields.get("expiry")))
+        except ConfigurationError:  # servers know more spellings
+            fits = False
+        return {} if fits else {_GRACE: "0s"}
+
+
 class Default(Fields):
     """Which issuer or key is the default one. It is missing while the server has none."""
 
@@ -232,7 +251,7 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
         Crls(authority, revocations),
         Config(authority, _CLUSTER, Stage.RESTRICTION),
         Config(authority, "config/urls", Stage.RESTRICTION + 1, record="urls"),
-        Config(authority, "config/crl", Stage.RESTRICTION + 1),
+        CrlConfig(authority, "config/crl", Stage.RESTRICTION + 1),
         Default(authority, ISSUER, DEFAULT_ISSUER, REVOCATION_STAGE + 2),
         Default(authority, KEY, "config/keys", KEY_STAGE + 2),
         Config(authority, "config/auto-tidy", Stage.ITEM),

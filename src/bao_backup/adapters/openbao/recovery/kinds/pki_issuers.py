@@ -92,7 +92,7 @@ class Issuers(Fields):
         self._authority.matched.add(found)
         if any(name == item.name and each != found for each, name in self._live.names(ISSUER).items()):
             why = "the server has another CA of this name, which is never replaced: rename it, or use --into"
-            return Found(Presence.KEPT, note=why)
+            return Found(Presence.KEPT, note=why, displaced=not found)
         if not found:
             config = self._session.read(self._engine + DEFAULT_ISSUER) or {}
             follows = bool(config.get("default_follows_latest_issuer"))
