@@ -79,6 +79,7 @@ REASONS: dict[str, frozenset[str]] = {
     "a secret's metadata as its engine stores it, and as the API returns it": frozenset(
         {"SecretMetadata", "ServerMetadata"}
     ),
+    "two tables of a server: its audit devices, and its mounts": frozenset({"AuditDevice", "_Entry"}),
     "faults of two ports, whose methods have different names": frozenset({"BaoFault", "Fault"}),
 }
 

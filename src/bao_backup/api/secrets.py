@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import wraps
+from itertools import chain
 from pathlib import Path
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
@@ -28,6 +29,7 @@ from bao_backup.flows.barrier.engines import check_named, locate
 from bao_backup.flows.barrier.listing import ListedSecret, list_secrets
 from bao_backup.flows.barrier.secrets import read_secret
 from bao_backup.flows.barrier.spill import Repeatable
+from bao_backup.flows.barrier.structure import compare_structure, has_path
 from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource, open_source
 from bao_backup.flows.catalog.stand_ins import Copies, read_any
@@ -67,11 +69,16 @@ class SecretValue:
 
 @dataclass(frozen=True)
 class SecretDifference:
-    """A secret or a policy that differs between two backups."""
+    """An item, mount, namespace, audit device or area that differs between two backups."""
 
     #: "added", "removed", "changed" or "moved".
     change: str
     path: str
+    #: "item", "engine", "auth method", "namespace", "audit device", or "area": records that differ, and that
+    #: are not compared one by one, such as the groups.
+    kind: str = "item"
+    #: For people. Empty for an item.
+    note: str = ""
 
 
 def _with_any_copy(
@@ -145,10 +152,17 @@ class OpenBackup:
             differences, compared = compare_secrets(old, new, path.lstrip("/"))
             self._finish(source, old.gaps)
             self._finish(other, new.gaps)
-            if path.strip("/") and not compared:
+            below = path.lstrip("/")
+            if below and not (compared or has_path(old, below) or has_path(new, below)):
                 raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
+            structure = [
+                SecretDifference(change.change.value, str(change.location), change.subject.value, change.note)
+                for change in compare_structure(old, new, below)
+            ]
         return Repeatable(
-            lambda: (SecretDifference(each.change.value, each.secret.path) for each in differences)
+            lambda: chain(
+                (SecretDifference(each.change.value, each.secret.path) for each in differences), structure
+            )
         )
 
     @_with_any_copy

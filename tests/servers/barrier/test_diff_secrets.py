@@ -64,5 +64,6 @@ def test_a_moved_engine(openbao: RaftCluster, tmp_path: Path, capfd: pytest.Capt
         assert [(row["change"], row["oldPath"], row["path"]) for row in json.loads(said.out)] == [
             ("moved", "here/kv/same", "there/kv/same"),
             ("changed", "here/kv/written", "there/kv/written"),
+            ("moved", "here/kv/", "there/kv/"),
+            ("moved", "here/totp/", "there/totp/"),
         ]
-        assert "there/totp/ (moved from here/totp/)" in said.err

@@ -85,4 +85,6 @@ def test_list_history_and_diff(site, tmp_path, capfd):
     for path in MOUNTS:
         site.ask("DELETE", f"sys/{path}" if "/" in path else f"sys/mounts/{path}")
     site.back_up()
-    assert diff(first, str(site.snapshot)) == dict.fromkeys(names, "removed")
+    assert diff(first, str(site.snapshot)) == dict.fromkeys(
+        [*names, *(f"{path}/" for path in MOUNTS)], "removed"
+    )

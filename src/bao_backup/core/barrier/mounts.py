@@ -208,6 +208,16 @@ class MountCollector:
         entry = next(each for _, each in (*self._entries, *self._auth_entries) if each.uuid == uuid)
         return {name: getattr(entry, name) for name in _CHOSEN}
 
+    def all_settings(self) -> dict[bytes, dict[str, Any]]:
+        """As `settings_of`, for all engines and auth methods, by their `engine_folder`."""
+        found = {
+            self._mount(*pair).engine_folder: pair[1] for pair in self._entries if pair[0] in self._namespaces
+        }
+        for prefix, entry in self._auth_entries:
+            if prefix in self._namespaces:
+                found[prefix + f"auth/{entry.uuid}/".encode()] = entry
+        return {folder: {name: getattr(entry, name) for name in _CHOSEN} for folder, entry in found.items()}
+
     def _mount(self, prefix: bytes, entry: _Entry) -> Mount:
         versioned = str((entry.options or {}).get("version", "")) == "2"
         folder = prefix + b"logical/" + entry.uuid.encode() + b"/"

@@ -19,7 +19,8 @@ from bao_backup.core.barrier.kv import METADATA, SALT, VERSIONS, Stock, VersionS
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.recovery.names import api_name, has_names, named_prefix, named_records
 from bao_backup.core.recovery.policies import INTERNAL_POLICIES
-from bao_backup.flows.barrier.entries import read_until
+from bao_backup.flows.barrier.areas import AreaReader
+from bao_backup.flows.barrier.entries import BEHIND_ALL, read_until
 from bao_backup.flows.barrier.secrets import (
     is_below,
     read_mounts,
@@ -115,20 +116,24 @@ class ComparedBackup:
     """One side of a comparison.
 
     Attributes:
-        mounts: all engines of its open namespaces.
+        collector: its mounts and namespaces.
+        mounts: the engines and auth methods of its open namespaces, by their folders.
         compared: the mounts whose items have names, and its policies, by their folders.
         gaps: what could not be read so far.
+        rest: all that is no item. It is complete after `summaries`.
     """
 
     def __init__(self, source: SnapshotSource, keyrings: Keyrings) -> None:
         self._source = source
         self.gaps = Gaps()
         found = read_mounts(source, keyrings, everywhere=True, gaps=self.gaps)
-        self.mounts = found.mounts
+        self.collector = found
+        self.mounts = {mount.engine_folder: mount for mount in (*found.mounts, *found.auth_mounts)}
+        self.rest = AreaReader(keyrings, found, self.gaps)
         self._lacks_mounts = bool(self.gaps.damaged or self.gaps.wrapped or self.gaps.unknown)
         self._keyrings = keyrings
         self.aes = keyrings.aes
-        engines = filter(has_names, (*self.mounts, *found.auth_mounts, *found.policy_mounts))
+        engines = filter(has_names, (*self.mounts.values(), *found.policy_mounts))
         self.compared = {mount.engine_folder: mount for mount in engines}
         #: Folder of a versioned engine -> its salt, once it was read.
         self._salts: dict[bytes, bytes] = {}
@@ -140,25 +145,34 @@ class ComparedBackup:
         unknown = self._lacks_mounts and mount.engine_folder not in self.compared
         return unknown or mount.namespace.startswith(tuple(self.gaps.closed))
 
+    def may_hide_in(self, namespace: str) -> bool:
+        """Whether it may have a mount in this namespace that cannot be read."""
+        return self._lacks_mounts or namespace.startswith(tuple(self.gaps.closed))
+
     def summaries(self) -> Iterator[SecretSummary]:
-        """Every secret, policy, key, CA, connection and role."""
-        engine, mount, summarise = b"", None, self._summarise
-        for path, value in read_until(self._source, _BEHIND_POLICIES):
-            if not engine or not path.startswith(engine):
-                engine = _engine(path)
-                mount = self.compared.get(engine)
-                summarise = self._summarise_named if mount and named_records(mount) else self._summarise
-            summary = None if mount is None else summarise(mount, path, value)
-            if summary is not None:
-                yield summary
+        """Every secret, policy, key, CA, connection and role. Call it once: it also fills `rest`."""
+        return self._summaries(self.rest)
 
     def summaries_again(self) -> Iterator[SecretSummary]:
         """As `summaries`, without counting any gap twice."""
         counted, self.gaps = self.gaps, Gaps()
         try:
-            yield from self.summaries()
+            yield from self._summaries(None)
         finally:
             self.gaps = counted
+
+    def _summaries(self, rest: AreaReader | None) -> Iterator[SecretSummary]:
+        engine, mount, summarise = b"", None, self._summarise
+        for path, value in read_until(self._source, BEHIND_ALL if rest else _BEHIND_POLICIES):
+            if not engine or not path.startswith(engine):
+                engine = engine_folder_of(path)
+                mount = self.compared.get(engine)
+                summarise = self._summarise_named if mount and named_records(mount) else self._summarise
+            summary = None if mount is None else summarise(mount, path, value)
+            if summary is not None:
+                yield summary
+            elif rest:
+                rest.take(self.mounts.get(engine), path, value)
 
     def read_values(self, wanted: Sorter, *, keep: bool) -> Iterator[tuple[bytes, bytes]]:
         """For each storage path in `wanted` that has a record: its label there, and the encoded value.
@@ -177,7 +191,7 @@ class ComparedBackup:
                 yield label, msgspec.msgpack.encode((Stock.of(data), fields))
 
     def _read_value(self, path: bytes, value: bytes) -> dict[str, Any] | None:
-        mount = self.compared[_engine(path)]
+        mount = self.compared[engine_folder_of(path)]
         if mount.is_policies:
             return read_policy_value(self._keyrings, (path, value), Gaps())
         versioned = mount.unversioned_name(path) is None
@@ -331,7 +345,7 @@ def _pairs(
             left, right = next(before, None), next(after, None)
 
 
-def _engine(path: bytes) -> bytes:
+def engine_folder_of(path: bytes) -> bytes:
     """The folder of the engine that a storage path belongs to. Empty for other paths."""
     match = _ENGINE.match(path)
     return match.group() if match else b""

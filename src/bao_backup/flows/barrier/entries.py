@@ -13,6 +13,8 @@ from bao_backup.flows.catalog.source import SnapshotSource
 
 #: The first storage path after all namespaces.
 BEHIND_NAMESPACES = b"namespaces0"
+#: No storage path comes after this one: they are UTF-8.
+BEHIND_ALL = b"\xff"
 
 
 class SnapshotReading:

@@ -244,8 +244,15 @@ def _unused_keys(checks: set[KeyCheck]) -> Iterator[str]:
 def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Iterator[str]:
     for name in closed:
         yield f"the sealed namespace {name} is left out; --namespace-keys {name[:-1]}=FILE opens it"
-    for mount in mounts.mounts:
-        if not has_names(mount) and not mount.is_built_in and is_below(mount.full_path, path):
+    for mount in (*mounts.mounts, *mounts.auth_mounts):
+        if has_names(mount) or not is_below(mount.full_path, path):
+            continue
+        if mount.type == "identity":
+            yield (
+                f"the entities, groups, MFA rules, quotas and other settings of {mount.namespace or '/'} "
+                "have no history; bao-backup secrets diff says whether they differ between two backups"
+            )
+        elif not (mount.is_built_in or mount.type == "token"):
             yield f"{mount.full_path} is left out: its type, {mount.type}, has no history"
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
+from itertools import chain
 from typing import Any
 
 import click
@@ -11,14 +12,12 @@ import click
 from bao_backup.cli.commands.barrier.text import value_text
 from bao_backup.cli.selection.secret import report_gaps
 from bao_backup.cli.selection.snapshot import Opening, opening_options
-from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.keys import SecretNotInBackupError
-from bao_backup.core.recovery.names import has_names
 from bao_backup.flows.barrier.compare import ComparedBackup, Difference, SecretSummary, compare_secrets
-from bao_backup.flows.barrier.secrets import is_below
 from bao_backup.flows.barrier.spill import Repeatable
+from bao_backup.flows.barrier.structure import StructuralChange, Subject, compare_structure, has_path
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
-from bao_backup.terminal.output import output_option, print_message
+from bao_backup.terminal.output import output_option
 
 EPILOG = """\b
 Examples:
@@ -27,6 +26,7 @@ Examples:
     2026-11-22T02-00-00Z-5c7ad90e.snap latest secret/app \\
     --unseal-keys keys.txt --values
 """
+COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
 
 
 @click.command("diff", epilog=EPILOG)
@@ -37,34 +37,52 @@ Examples:
 @click.argument("path", default="")
 @click.option("--values", is_flag=True, help="Also print the values of changed fields. They are secrets.")
 def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str, values: bool) -> None:
-    """Show which secrets were added, removed, changed or moved from the backup OLD to NEW.
+    """Show what was added, removed, changed or moved from the backup OLD to NEW.
 
     OLD and NEW are files, or keys in the store. Without --values, only names and versions are printed.
-    It compares what `secrets list` shows. Of keys, CAs, connections and roles it never prints a value.
+    Of keys, CAs, connections and roles it never prints a value.
+
+    Namespaces, engines, auth methods and audit devices of every type are compared, too. Of all else, such as
+    users, groups, MFA rules and quotas, it names each area that changed. It leaves out what changes with
+    mere use, such as tokens, leases, secret ids and issued certificates.
     """
     path = path.lstrip("/")
     with opening.open_all(old, new, listing=True) as opened:
         sides = [ComparedBackup(each.source, each.unsealed.keyrings) for each in opened]
         differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
+        structure = [
+            _structure_row(change, values=values) for change in compare_structure(sides[0], sides[1], path)
+        ]
         now = opened[0].source.context.clock.now()
-        rows = Repeatable(lambda: (_row(each, now, values=values) for each in differences))
-        known = compared or not path or _has_engine(sides, path)
+        rows = Repeatable(lambda: chain((_row(each, now, values=values) for each in differences), structure))
+        known = compared or not path or any(has_path(side, path) for side in sides)
         with opened[0].reporter.aside():
             if known and output == "json":
                 print_json_list(rows)
             elif known:
-                print_long_table(("CHANGE", "PATH", "VERSION", "STATE"), rows, _cells)
+                columns = COLUMNS if structure else COLUMNS[:-1]
+                print_long_table(columns, rows, lambda row: _cells(row)[: len(columns)], text="NOTE")
                 write_lines(_field_lines(rows if values else ()))
-            _report_engines(sides[0].mounts, sides[1].mounts, path)
         report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
         if not known:
             raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
 
 
-def _has_engine(sides: Sequence[ComparedBackup], path: str) -> bool:
-    """Whether the path names a compared engine, or a folder with some. These may be empty."""
-    mounts = (mount for side in sides for mount in side.compared.values())
-    return any(is_below(mount.full_path, path) or is_below(mount.path, path) for mount in mounts)
+def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:
+    """A change as it is printed in JSON. It has all fields of an item's row."""
+    row: dict[str, Any] = {
+        "change": change.change,
+        "kind": change.subject,
+        "namespace": change.location.namespace,
+        "path": change.location.path,
+        **dict.fromkeys(("oldVersion", "newVersion", "newState")),
+        "note": change.note,
+    }
+    if change.moved_from:
+        row["oldNamespace"], row["oldPath"] = change.moved_from
+    if values:
+        row["fields"] = {}
+    return row
 
 
 def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, Any]:
@@ -73,6 +91,7 @@ def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, An
     versioned = new is not None and new.mount.unversioned_name(new.place) is None
     row: dict[str, Any] = {
         "change": difference.change,
+        "kind": Subject.ITEM,
         "namespace": secret.mount.namespace,
         "path": secret.mount.path + secret.name,
         "oldVersion": _version(difference.old),
@@ -90,7 +109,8 @@ def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, An
 def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
     versions = " to ".join(str(row[side]) for side in ("oldVersion", "newVersion") if row[side])
     moved = f"{row['oldNamespace']}{row['oldPath']} to " if "oldPath" in row else ""
-    return row["change"], moved + row["namespace"] + row["path"], versions or "-", row["newState"] or "-"
+    path = moved + row["namespace"] + row["path"]
+    return row["change"], path, versions or "-", row["newState"] or "-", row.get("note", "")
 
 
 def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
@@ -98,23 +118,6 @@ def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
         for field, sides in row["fields"].items():
             old, new = value_text(sides["old"]), value_text(sides["new"])
             yield f"\n{row['namespace']}{row['path']} {field}\n- {old}\n+ {new}"
-
-
-def _report_engines(old: Sequence[Mount], new: Sequence[Mount], path: str) -> None:
-    """Name the engines below the path that are not compared, and say if they came, went or moved."""
-    before, after = (
-        {mount.engine_folder: mount for mount in mounts if not has_names(mount) and not mount.is_built_in}
-        for mounts in (old, new)
-    )
-    names = []
-    for folder, mount in (before | after).items():
-        former = before[folder].full_path if folder in before else ""
-        if any(is_below(each, path) or is_below(path, each) for each in (mount.full_path, former) if each):
-            moved = f" (moved from {former})" if former != mount.full_path else ""
-            note = " (added)" if not former else " (removed)" if folder not in after else moved
-            names.append(mount.full_path + note)
-    if names:
-        print_message(f"not compared, because of their types: {', '.join(sorted(names))}")
 
 
 def _changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, dict[str, Any]]:

@@ -1,0 +1,139 @@
+"""What `secrets diff` says of all that is no secret: it names every loss, and nothing that use changes."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.servers.recovery.accident import Accident
+
+from bao_backup.api import Keys, open_snapshot
+from bao_backup.cli.main import main
+
+pytestmark = pytest.mark.servers
+
+ENGINES = ("pki", "transit", "ssh", "totp")
+METHODS = ("userpass", "approle")
+PASSWORD = {"password": "correct horse"}
+#: What the test writes outside its mounts -> its content, and the area that stands for it.
+SETTINGS = {
+    "auth/token/roles/used": ({"orphan": True}, "auth/token/roles/"),
+    "identity/group/name/used": ({"policies": "ops"}, "identity/group/"),
+    "identity/oidc/key/used": ({"algorithm": "ES256"}, "identity/oidc/"),
+    "sys/quotas/rate-limit/used": ({"rate": 10_000}, "sys/quotas/"),
+    "sys/policies/password/used": (
+        {"policy": 'length = 24\nrule "charset" { charset = "abcdefgh" }'},
+        "sys/policies/password/",
+    ),
+    "used-totp/keys/k": ({"generate": True, "issuer": "i", "account_name": "a"}, "used-totp/"),
+    "auth/used-userpass/users/eve": (PASSWORD, "auth/used-userpass/users/"),
+}
+
+
+class Server(Accident):
+    """Compares backups of itself."""
+
+    def save(self, name: str) -> Path:
+        self.snapshot = self.snapshot.with_name(name)
+        self.back_up()
+        return self.snapshot
+
+    def diff(self, old: Path, new: Path, *arguments: str) -> str:
+        self._capfd.readouterr()
+        assert main(["secrets", "diff", str(old), str(new), *arguments, "--unseal-keys", str(self.keys)]) == 0
+        out, err = self._capfd.readouterr()
+        assert "warning" not in err
+        return out
+
+    def changes(self, old: Path, new: Path, *arguments: str) -> dict[str, tuple[str, str]]:
+        rows = json.loads(self.diff(old, new, *arguments, "-o", "json"))
+        return {row["namespace"] + row["path"]: (row["change"], row["kind"]) for row in rows}
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def server(request, cluster_of, tmp_path, capfd):
+    """A shared server of each product, with the mounts and settings above."""
+    server = Server(cluster_of(request.param, 1), tmp_path, capfd)
+    server.product = request.param
+    mounts = [(f"sys/mounts/used-{kind}", kind) for kind in ENGINES]
+    mounts += [(f"sys/auth/used-{kind}", kind) for kind in METHODS]
+    for path, kind in mounts:
+        server.ask("PUT", path, {"type": kind})
+    for path, (content, _) in SETTINGS.items():
+        server.ask("PUT", path, content)
+    server.ask("PUT", "auth/used-userpass/users/bob", PASSWORD)
+    yield server
+    for path in (*SETTINGS, *dict(mounts)):
+        server.status("DELETE", path)
+
+
+def test_use_is_no_change(server):
+    """Logins make entities and tokens, engines issue and rebuild, and a new key encrypts what is written."""
+    server.ask("PUT", "used-pki/root/generate/internal", {"common_name": "ca", "key_type": "ec", "ttl": "9h"})
+    server.ask("PUT", "used-pki/roles/r", {"allow_any_name": True, "key_type": "ec", "ttl": "1h"})
+    server.ask("PUT", "used-transit/keys/k", {})
+    server.ask(
+        "PUT", "used-ssh/roles/r", {"key_type": "otp", "default_user": "u", "cidr_list": "127.0.0.0/8"}
+    )
+    server.ask("PUT", "auth/used-approle/role/r", {"secret_id_num_uses": 5})
+    login = {"role_id": server.read("auth/used-approle/role/r/role-id")["role_id"]}
+
+    def log_in(origin):
+        body = {"metadata": json.dumps({"origin": origin})}  # it ends up in the alias
+        secret_id = server.ask("PUT", "auth/used-approle/role/r/secret-id", body)["data"]["secret_id"]
+        server.ask("PUT", "auth/used-approle/login", login | {"secret_id": secret_id})
+
+    log_in("before")
+    old = server.save("old.snap")
+    server.ask("PUT", "sys/rotate")
+    log_in("after")
+    server.ask("PUT", "auth/used-userpass/login/bob", PASSWORD)
+    server.ask("PUT", "auth/token/create/used", {"policies": ["default"]})
+    server.ask("PUT", "cubbyhole/used", {"a": 1})
+    server.ask("PUT", "used-pki/issue/r", {"common_name": "leaf"})
+    server.ask("GET", "used-pki/crl/rotate")
+    server.ask("PUT", "used-transit/encrypt/k", {"plaintext": "YQ=="})
+    server.ask("PUT", "used-ssh/creds/r", {"ip": "127.0.0.1"})
+    server.ask("PUT", "identity/oidc/key/used/rotate")
+    server.ask("PUT", "auth/token/roles/used", SETTINGS["auth/token/roles/used"][0])
+    assert server.changes(old, server.save("new.snap")) == {}
+
+
+def test_every_loss_is_named(server):
+    """In the table, in JSON and by the API; a path selects among them."""
+    entity = server.ask("PUT", "auth/used-userpass/login/bob", PASSWORD)["auth"]["entity_id"]
+    method = server.ask("PUT", "identity/mfa/method/totp", {"issuer": "used"})["data"]["method_id"]
+    if server.product == VAULT:  # OpenBao takes audit devices only from its configuration
+        server.ask("PUT", "sys/audit/used", {"type": "file", "options": {"file_path": "discard"}})
+        extra, expected = "sys/audit/used", {"sys/audit/used/": ("removed", "audit device")}
+    else:
+        extra, expected = "sys/namespaces/used", {"used/": ("added", "namespace")}
+        expected["used/sys/policies/acl/default"] = ("added", "item")
+    old = server.save("old.snap")
+    for path in (*SETTINGS, f"identity/entity/id/{entity}", f"identity/mfa/method/totp/{method}"):
+        server.ask("DELETE", path)
+    server.ask("DELETE" if server.product == VAULT else "PUT", extra)
+    server.ask("DELETE", "sys/auth/used-approle")
+    server.ask("DELETE", "sys/mounts/used-ssh")
+    server.ask("PUT", "sys/mounts/used-pki/tune", {"max_lease_ttl": "1h"})
+    new = server.save("new.snap")
+    server.ask("DELETE", extra)
+
+    areas = [area for _, area in SETTINGS.values()] + ["identity/entity/", "identity/mfa/"]
+    expected |= dict.fromkeys(areas, ("changed", "area")) | {
+        "auth/used-approle/": ("removed", "auth method"),
+        "used-ssh/": ("removed", "engine"),
+        "used-pki/": ("changed", "engine"),
+    }
+    assert server.changes(old, new) == expected
+    table = server.diff(old, new)
+    assert all(path in table for path in expected)
+    assert "the users (2 before, 1 after); not compared one by one" in table
+    keys = Keys(unseal_keys=server.keys)
+    by_api = open_snapshot(old, keys).diff(open_snapshot(new, keys))
+    assert {row.path: (row.change, row.kind) for row in by_api} == expected
+    for path in ("auth/used-userpass", "auth/used-userpass/users/eve"):
+        assert list(server.changes(old, new, path)) == ["auth/used-userpass/users/"]
+    assert server.changes(new, new, "identity/group") == {}
