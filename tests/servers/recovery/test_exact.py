@@ -130,14 +130,26 @@ def test_a_lower_limit_of_versions_destroys_none(accident: Accident) -> None:
     assert (sorted(metadata["versions"]), metadata["max_versions"]) == (["1", "2", "3", "4"], 1)
 
 
-def test_a_version_that_expired_after_the_backup_was_alive(accident: Accident) -> None:
-    """The time of the backup counts, and not the present one."""
-    accident.ask("PUT", "two/metadata/brief", {"delete_version_after": "1h"})
+@pytest.mark.parametrize("setting", ["two/metadata/brief", "two/config"])
+def test_what_has_expired_since_the_backup_comes_back_only_by_name(accident: Accident, setting: str) -> None:
+    """Until then it is restored with its folder, and the plan says that its lifetime begins anew."""
+    accident.put("lasting", {"v": 1})
+    accident.ask("PUT", setting, {"delete_version_after": "1h"})
     accident.put("brief", {"v": 1})
     accident.back_up()
-    accident.lose("brief")
+    accident.lose("brief", "lasting")
+    early = accident.restore("two/", "-r", "-o", "json", "--dry-run")
+    assert (early.plan["two/brief"], "its lifetime begins anew" in early.out) == ("create", True)
     with time_machine.travel(datetime.now(UTC) + timedelta(days=1)):
-        assert accident.restore("two/", "-r", "-o", "json").plan == {"two/brief": "create"}
+        for options in ((), ("--overwrite",), ("--enable",)):
+            done = accident.restore("two/", "-r", "-o", "json", *options)
+            assert (done.code, done.plan["two/brief"]) == (0, "not alive"), done.err
+            assert "it expired at" in done.notes["two/brief"]
+            assert any("name it alone" in warning for warning in json.loads(done.out)["warnings"])
+        assert (accident.secret("brief"), accident.secret("lasting")[0]) == (None, {"v": 1})
+        for options in (("--enable", "--dry-run"), ()):
+            assert "this version expired" in accident.restore("two/brief", "-o", "json", *options).out
+    assert accident.secret("brief")[0] == {"v": 1}
 
 
 @every_server

@@ -16,7 +16,7 @@ _NO_VALUE = "the backup has no readable value"
 def secret_item(
     name: str, fields: dict[str, Any] | None, metadata: SecretMetadata | None, taken: datetime
 ) -> Item:
-    """The current version of a secret. One that expired after the backup was `taken` is alive."""
+    """The current version of a secret. If it expired after the backup was `taken`, see `lifetimes`."""
     state = metadata.find(0) if metadata else None
     if metadata and not metadata.current:
         return Item(name, absent="it had only metadata in the backup")
@@ -69,4 +69,7 @@ def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item
     if "expiration" in fields and datetime.fromisoformat(fields["expiration"]) <= now:
         return Item(name, absent=f"it expired at {fields['expiration']}")
     options = sorted(fields.keys() - {"policy"})
-    return Item(name, fields, note=f"only OpenBao keeps {', '.join(options)}" if options else "")
+    note = f"only OpenBao keeps {', '.join(options)}" if options else ""
+    if "expiration" in fields:
+        note += f": there it expires at {fields['expiration']}, and in Vault never"
+    return Item(name, fields, note=note)

@@ -16,6 +16,7 @@ from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.dependencies import Failures
 from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.lifetimes import EXPIRED, in_folder
 from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Presence, Step, decide
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.barrier.spill import Repeatable, Sorter
@@ -129,6 +130,8 @@ class ManyRestore:
             elif action.writes:
                 self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
                 self._temporary.expect(self._destination.path(item.name), item.stage)
+            elif action is Action.NOT_ALIVE and item.ends:
+                self._warn(EXPIRED)
             elif action is Action.NOT_COMPARED:
                 if found is not None and found.replaceable and len(self.replaceable) < _KEPT:
                     self.replaceable.append(self._destination.path(item.name))
@@ -139,6 +142,9 @@ class ManyRestore:
             compared += 1
             self._report(f"{compared:,} compared with the server")
 
+        if whole_folder:
+            now = self._context.clock.now()
+            items = (in_folder(item, now) for item in items)
         look, cancellation = self._destination.look, self._context.cancellation
         in_parallel(lambda item: None if item.absent else look(item), items, take, cancellation)
         for name in self._destination.names() if whole_folder else ():

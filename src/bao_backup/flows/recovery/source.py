@@ -14,6 +14,7 @@ from bao_backup.core.barrier.kv import Secret
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.lifetimes import named_alone
 from bao_backup.core.recovery.stored import engine_settings, living_item, policy_item, secret_item
 from bao_backup.core.snapshot.reader import GZIP, INPUT_SIZE
 from bao_backup.core.snapshot.tar import read_octal
@@ -34,7 +35,8 @@ def read_item(
     secret = read_secret(source, keyrings, mount, name, version)
     if mount.is_policies:
         return secret, policy_item(new_name, secret.data, source.context.clock.now())
-    return secret, living_item(new_name, secret.data, secret.metadata, secret.state)
+    item = living_item(new_name, secret.data, secret.metadata, secret.state)
+    return secret, named_alone(item, source.context.clock.now())
 
 
 def read_items(
