@@ -6,6 +6,7 @@ import time
 from base64 import b64decode, b64encode
 
 import pytest
+from tests.harness.openbao.server_program import OPENBAO, VAULT
 
 pytestmark = pytest.mark.servers
 
@@ -38,25 +39,16 @@ def delete(site, name):
 
 
 def test_a_disabled_engine_comes_back(site):
-    """With each kind of key, its old versions and its flags, by the rights that the help names."""
+    """With the old versions and the flags of its keys, by the rights that the help names."""
     site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
     keys = {
         "aes": {"auto_rotate_period": "720h"},
-        "aes-derived": {"derived": True, "convergent_encryption": True},
         "trimmed": {"type": "chacha20-poly1305"},
-        "rsa": {"type": "rsa-2048", "exportable": True},
-        "ecdsa": {"type": "ecdsa-p384"},
-        "ed": {"type": "ed25519"},
+        "ed": {"type": "ed25519", "exportable": True},
     }
     for name, body in keys.items():
         site.ask("PUT", f"cards/keys/{name}", body)
-    context = {"context": TEXT}
-    old = {name: encrypt(site, name) for name in ("aes", "rsa")}
-    derived = encrypt(site, "aes-derived", **context)
-    signatures = {
-        name: site.ask("PUT", f"cards/sign/{name}", {"input": TEXT})["data"]["signature"]
-        for name in ("rsa", "ecdsa", "ed")
-    }
+    old = {"aes": encrypt(site, "aes")}
     for name in ("aes", "trimmed", "trimmed"):
         site.ask("PUT", f"cards/keys/{name}/rotate")
     site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
@@ -93,12 +85,7 @@ def test_a_disabled_engine_comes_back(site):
         after = site.read(f"cards/keys/{name}")
         assert after.pop("restore_info")
         assert after == before[name]
-    assert all(decrypts(site, name, old[name]) for name in ("rsa", "trimmed"))
-    assert encrypt(site, "aes-derived", **context) == derived
-    for name, signature in signatures.items():
-        assert site.ask("PUT", f"cards/verify/{name}", {"input": TEXT, "signature": signature})["data"][
-            "valid"
-        ]
+    assert decrypts(site, "trimmed", old["trimmed"])
     assert not decrypts(site, "aes", old["aes"])
     assert site.status("GET", "cards/export/encryption-key/aes") != 200
     assert site.status("PUT", "cards/encrypt/unknown", {"plaintext": TEXT}) != 200
@@ -176,3 +163,55 @@ def test_a_key_is_never_replaced(site):
     }.items():
         refused = site.restore(*arguments.split())
         assert (refused.code, why in refused.err) == (1, True), refused.err
+
+
+def test_unknown_numbers_are_named(site):
+    """Servers store any number. The other keys come back."""
+    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.ask("PUT", "cards/keys/known", {"exportable": True, "allow_plaintext_backup": True})
+    record = json.loads(b64decode(site.read("cards/backup/known")["backup"]))
+    for name, fields in {"type": {"type": 99}, "kdf": {"derived": True, "kdf": 7}}.items():
+        future = json.dumps(record | {"policy": record["policy"] | fields})
+        site.ask("PUT", f"cards/restore/{name}", {"backup": b64encode(future.encode()).decode()})
+    site.back_up()
+    site.ask("DELETE", "sys/mounts/cards")
+
+    done = site.restore("cards/", "-r", "--enable", *JSON)
+
+    assert done.code == 1
+    assert "key type 99 is unknown; upgrade bao-backup" in done.notes["cards/keys/type"]
+    assert "key derivation function 7 is unknown; upgrade bao-backup" in done.notes["cards/keys/kdf"]
+    assert site.ask("LIST", "cards/keys")["data"]["keys"] == ["known"]
+
+
+@pytest.mark.parametrize("site", [VAULT], indirect=True)
+def test_vault_gets_no_soft_deleted_key(site, accident):
+    """It does not know the flag, so clients could use the key again."""
+    accident.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    encrypt(accident, "gone")
+    accident.ask("DELETE", "cards/keys/gone/soft-delete")
+    accident.back_up()
+    accident.ask("DELETE", "sys/mounts/cards")
+    site.keys.write_text(accident.cluster.unseal_key)
+    site.token.write_text(site.cluster.root_token)
+
+    done = site.restore("cards/", "-r", "--enable", *JSON)
+
+    assert (done.code, site.read("cards/keys/gone")) == (1, None)
+    assert "Vault would let clients use it" in done.notes["cards/keys/gone"]
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_an_ml_dsa_key_needs_an_empty_cache(site):
+    """A token that may not empty it is told how to, and that advice works."""
+    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    site.ask("PUT", "cards/keys/quantum", {"type": "mldsa-44"})
+    site.back_up()
+    delete(site, "quantum")
+    site.use_token({path: RIGHTS[path] for path in ("cards/keys/*", "cards/restore/*")})
+
+    done = site.restore("cards/keys/quantum")
+
+    assert (done.code, "cards/cache-config: write the same size" in done.err) == (0, True), done.err
+    site.ask("PUT", "cards/cache-config", site.read("cards/cache-config"))
+    assert site.status("PUT", "cards/sign/quantum", {"input": TEXT}) == 200

@@ -22,15 +22,15 @@ _ENTERPRISE_TYPES = (
     *("aes128-cmac", "aes256-cmac", "ml-dsa", "hybrid"),
     *("aes192-cmac", "slh-dsa", "aes128-cbc", "aes256-cbc"),
 )
-_MLDSA_TYPES = ("mldsa-44", "mldsa-65", "mldsa-87")
+MLDSA_TYPES = ("mldsa-44", "mldsa-65", "mldsa-87")
 #: Product -> stored number -> name. OpenBao removed `managed_key`, which shifted the later numbers.
 KEY_TYPES: Mapping[str, Mapping[int, str]] = {
     VAULT: dict(enumerate((*_COMMON_TYPES, "managed_key", "hmac", *_ENTERPRISE_TYPES))),
-    OPENBAO: dict(enumerate((*_COMMON_TYPES, "hmac", "xchacha20-poly1305", *_MLDSA_TYPES)))
+    OPENBAO: dict(enumerate((*_COMMON_TYPES, "hmac", "xchacha20-poly1305", *MLDSA_TYPES)))
     | {10000: "external-key"},
 }
 #: The types that OpenBao has only from this version on. "-0" sorts before each of its previews.
-_OPENBAO_SINCE = dict.fromkeys((*_MLDSA_TYPES, "external-key"), "2.7.0-0")
+_OPENBAO_SINCE = dict.fromkeys((*MLDSA_TYPES, "external-key"), "2.7.0-0")
 #: Both products number these alike.
 KDFS = {0: "hmac-sha256-counter", 1: "hkdf_sha256"}
 #: -1 and 0 leave the choice to another field. OpenBao refuses to use the versions before the current one.

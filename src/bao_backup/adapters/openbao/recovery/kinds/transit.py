@@ -20,12 +20,14 @@ from msgspec.structs import replace
 from bao_backup.adapters.openbao.recovery.kind import Kind, Part, Setting, StoredEngine
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
+from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.products import product_of_server
 from bao_backup.core.recovery.fields import UPGRADE, unknown_form
 from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
 from bao_backup.core.recovery.transit import (
     KDFS,
+    MLDSA_TYPES,
     KeyRecord,
     KeyVersion,
     is_portable,
@@ -44,6 +46,7 @@ _FLAGS = (
 )
 #: What decides how the key works, by the API's names.
 _USE = ("type", "derived", "kdf", "convergent_encryption", "soft_deleted")
+_CACHE = "cache-config"
 _ANOTHER = "the server has another key of this name"
 #: The engine stores its own key for imports among the others.
 _WRAPPING = "import/"
@@ -79,7 +82,8 @@ class Keys(Part):
         """Compare the types and the times of the versions, and then the newest one that both have."""
         key, ours, path = self._session.read(self.path(item.name)), item.settings, self.path(item.name)
         if key is None:
-            return Found(Presence.MISSING)
+            cached = ours["type"] in MLDSA_TYPES and not self._may_empty_cache
+            return Found(Presence.MISSING, plan_warning=self._stale_cache if cached else "")
         theirs = {number: _created(version) for number, version in (key.get("keys") or {}).items()}
         shared = theirs.keys() & ours["created"].keys()
         trimmed = False
@@ -135,7 +139,33 @@ class Keys(Part):
         reply = self._session.call(doing, "POST", path, item.data)
         if "already exists" in reply.errors():
             return f"{CONFLICT}; {self.look(item).note}".removesuffix("; ")
-        return self._session.judge(doing, path, reply) or self._read_back(item)
+        return self._session.judge(doing, path, reply) or self._read_back(item) or self._empty_cache(item)
+
+    def _empty_cache(self, item: Item) -> str:
+        """OpenBao 2.7 caches a restored ML-DSA key in a form with which each signing request panics."""
+        if item.settings["type"] not in MLDSA_TYPES or not self._may_empty_cache:
+            return ""
+        path = self._engine + _CACHE
+        reply = self._session.call(f"read {path} at {self._session.address}", "GET", path)
+        if "caching is disabled" in reply.errors():
+            return ""
+        config = reply.decode().get("data")
+        failed = not isinstance(config, dict) or self._session.post(path, config)
+        return self._stale_cache if failed else ""
+
+    @cached_property
+    def _may_empty_cache(self) -> bool:
+        try:
+            return not self.lacking([Right(self._engine + _CACHE, verb) for verb in ("read", "update")])
+        except SecretNotWrittenError:  # the check of all permissions reports that
+            return False
+
+    @property
+    def _stale_cache(self) -> str:
+        return (
+            f"OpenBao cannot sign with a restored ML-DSA key until its cache is emptied, which takes read "
+            f"and update on {self._engine}{_CACHE}: write the same size to that path again"
+        )
 
     def _read_back(self, item: Item) -> str:
         key = self._session.read(self.path(item.name)) or {}
@@ -226,8 +256,8 @@ def _created(version: Any) -> int | None:
 
 
 def _parts(session: Session, engine: str) -> Sequence[Part]:
-    cache = Setting(session, engine, "cache-config", record="config/cache")
-    cache.stage = Stage.ITEM  # no key depends on it
+    cache = Setting(session, engine, _CACHE, record="config/cache")
+    cache.stage, cache.blocks = Stage.ITEM - 1, False  # no key depends on it, but its write may repeat it
     return Keys(session, engine, "keys/"), KeysConfig(session, engine, "config/keys"), cache
 
 
