@@ -71,6 +71,7 @@ def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
     [
         (pod_fates.Fails("RestoreRefused", "send: other keys", 4), 4, "RestoreRefused: send: other keys"),
         (pod_fates.SaysNothing(), 9, "it is unknown whether"),
+        (pod_fates.SaysNothing(), 9, "\nfind out: bao-backup restore --find-out --target "),
     ],
 )
 def test_a_restore_that_fails_has_its_exit_code(
@@ -100,7 +101,8 @@ REFUSED = {
     ),
     "no time": (("--before", "soon", "--yes"), "soon"),
     "an empty expectation": (("--latest", "--yes", "--expect-sha256", ""), "--expect-sha256"),
-    "no digest": (("--latest", "--yes", "--expect-sha256", "12"), "--expect-sha256: expected"),
+    "no digest": (("--latest", "--yes", "--expect-sha256", "12"), "hex digits; correct --expect-sha256"),
+    "no Secret": (("--latest", "--yes", "--identity-secret", "A b"), "Job: --identity-secret: expected"),
 }
 
 
@@ -143,6 +145,7 @@ def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
         _, said = process.communicate(timeout=360)
         assert process.returncode == 7, said
         assert f"it goes on: kubectl -n {site.namespace} get obrestore {name}" in said
+        assert said.endswith("do not run it again\n")
         site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
         until_phase(site, name, "Completed")
 

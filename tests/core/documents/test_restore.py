@@ -216,3 +216,12 @@ def test_no_value_in_any_field_surprises_the_reader(path: str, value: object) ->
         again = parse_restore(msgspec.to_builtins(restore), strict=True)
         # Unknown fields are reported, and not written.
         assert msgspec.structs.replace(again, ignored=restore.ignored) == restore
+
+
+def test_accepting_other_keys_has_no_effect_on_empty_servers() -> None:
+    """The manager says so."""
+    document = restore_document()
+    document["spec"] = {"cluster": "a", "source": {"latest": True}, "acceptOtherKeys": True}
+    assert parse_restore(document, strict=True).ignored == ()
+    document["spec"]["initialize"] = True
+    assert parse_restore(document, strict=True).ignored == ("spec.acceptOtherKeys",)

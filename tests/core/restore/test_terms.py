@@ -61,3 +61,9 @@ def test_each_option_comes_back(option):
 def test_wording(message, fields, options):
     """A command keeps its options."""
     assert (as_fields(message), as_options(as_fields(message))) == (fields, options)
+
+
+def test_a_failed_login_names_that_of_restores():
+    """A restore's Job never uses the login of backups."""
+    hint = as_fields(server.LoginError.default_hint)
+    assert ("spec.backup.auth" in hint, "spec.restore.jwtAuthRole" in hint) == (False, True)

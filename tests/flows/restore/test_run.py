@@ -571,3 +571,11 @@ def test_a_source_that_is_slower_than_servers_wait_is_told_before(seconds: float
         assert any("http_read_timeout" in warning for warning in proposal.warnings) == told
         assert flow.carry_out(proposal).warnings == ()
     site.check(data="old", submissions=1, safety=True)
+
+
+def test_accepting_other_keys_without_force_is_pointed_out() -> None:
+    """Only a forced restore can change the keys."""
+    site = RestoreSite()
+    site.run(accept_other_keys=True)
+    assert site.last is not None
+    assert "--accept-other-keys has no effect without --force" in site.last.warnings

@@ -49,7 +49,9 @@ def ignored_in_cluster(content: Mapping[str, object], backup: BackupSpec | None)
 
 def ignored_in_restore(content: Mapping[str, object], spec: type[DocumentPart]) -> tuple[str, ...]:
     """The paths of the fields without effect. `spec` is the type of the restore's `spec`."""
-    known = (path for path in _OF_RESTORES if _at(content, path) is not None)
+    known = [path for path in _OF_RESTORES if _at(content, path) is not None]
+    if _at(content, "spec.initialize") and _at(content, "spec.acceptOtherKeys"):
+        known.append("spec.acceptOtherKeys")  # an empty server has no keys to replace
     return _bounded((*known, *_second_login(content, "spec"), *_unknown(spec, _at(content, "spec"), "spec")))
 
 

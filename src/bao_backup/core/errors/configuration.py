@@ -32,9 +32,10 @@ class DocumentError(ConfigurationError):
     reason = "InvalidDocument"
     default_hint = "correct the document"
 
-    def __init__(self, doing: str, problems: Sequence[Problem]) -> None:
+    def __init__(self, doing: str, problems: Sequence[Problem], *, hint: str | None = None) -> None:
         self.problems = tuple(problems)
-        super().__init__(doing, "; ".join(f"{problem.path}: {problem.expected}" for problem in problems))
+        why = "; ".join(f"{problem.path}: {problem.expected}" for problem in problems)
+        super().__init__(doing, why, hint=hint)
 
 
 class AnotherManagerError(ConfigurationError):

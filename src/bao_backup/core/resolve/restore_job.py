@@ -16,7 +16,7 @@ from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.job_template import UsedTarget, account_problems, template_problems
 from bao_backup.core.documents.restore import OpenBaoRestore, RestoreSourceSpec
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.restore_targets import safety_target, source_target
 from bao_backup.core.documents.signing import SIGNING_KEY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import DocumentError, Problem
@@ -56,7 +56,8 @@ def restore_settings_from_documents(
     source, login = source_target(restore, cluster), restore_login(restore, cluster)
     if source is None or login is None or problems:
         name = f"{restore.metadata.namespace}/{restore.metadata.name}"
-        raise DocumentError(f"make a Job from the restore {name}", problems)
+        hint = "correct that, and create another OpenBaoRestore: this one never runs again"
+        raise DocumentError(f"make a Job from the restore {name}", problems, hint=hint)
     safety, backup = safety_target(restore, cluster), cluster.spec.backup
     signs = safety is not None and backup is not None and backup.signing is not None
     others, place = _other_sources(restore, cluster), _place(source, cluster, IN_POD.storage)
@@ -81,23 +82,6 @@ def restore_settings_from_documents(
         trusted_keys=backup.trusted_keys if backup else (),
         deadline_seconds=own_deadline(restore.spec.active_deadline_seconds),
     )
-
-
-def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
-    """The target with the backup: the restore's own, or else that of the cluster's backups."""
-    return restore.spec.source.target or _target_of_cluster(restore, cluster)
-
-
-def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
-    """The target for the safety backup: that of the cluster's backups, or else the source. May be None."""
-    if not restore.spec.takes_safety_backup:
-        return None
-    return _target_of_cluster(restore, cluster) or restore.spec.source.target
-
-
-def _target_of_cluster(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Target | None:
-    backup, name = cluster.spec.backup, restore.spec.source.target_name or PRIMARY
-    return backup.at(name).target if backup and name in backup.target_names else None
 
 
 def _other_sources(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[OtherSource, ...]:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import BACKUP_SUFFIXES, plain_key
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted, plain_key, stored_key
 from bao_backup.core.catalog.others import is_backup_key, possible_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import (
@@ -151,6 +151,18 @@ def complete_key(
         ).key
     other = find_other(store, prefix, text)
     return other.key if other else key
+
+
+def find_twin(store: Readable, prefix: str, key: str) -> str:
+    """The key of a missing backup's encrypted or plain form, if the store has that. Otherwise empty.
+
+    A backup has one name, whether a target encrypts it or not.
+    """
+    key = key if "/" in key else f"{prefix}/{key}"
+    if not is_backup_key(key) or _is_found(store, key):
+        return ""
+    twin = stored_key(key, encrypted=not is_encrypted(key))
+    return twin if _is_found(store, twin) else ""
 
 
 def _raise_if_moved(store: Readable, prefix: str, key: str) -> None:

@@ -81,6 +81,8 @@ def propose(
     may_read = may(capabilities, SNAPSHOT_PATH, "read")
     keys = ServerKeys() if may_read is False else _read_keys(bao, leader, cancellation, force=force)
     accepted = settings.accept_other_keys
+    if accepted and not force:
+        warnings.append("--accept-other-keys has no effect without --force")
     # Without force the server decides, and its seal may still hold a former key that its data does not name.
     seal_keys = keys.seal_keys if force else ()
     warnings += compare_seals(inventory, seal, seal_keys, leader, force=force, accepted=accepted)

@@ -41,7 +41,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.damage import recorded_damage
-from bao_backup.flows.catalog.find import checked_receipt, complete_key, native_first
+from bao_backup.flows.catalog.find import checked_receipt, complete_key, find_twin, native_first
 from bao_backup.flows.catalog.fork_sides import Fork, find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
@@ -199,8 +199,14 @@ class BackupSource:
         place = self._settings.source
         where = self._source.location or self._settings.choice.file
         with announcing_wait(self._context.reporter, lambda: f"{where} to find the backup"):
-            key, receipt = self._resolve()
-            stored = self._source.head(key)
+            try:
+                key, receipt = self._resolve()
+                stored = self._source.head(key)
+            except (ObjectNotFoundError, UntrustedBackupError):  # a missing backup has no signature
+                key = find_twin(self._source, place.prefix, self._settings.choice.key) if place else ""
+                if not key:
+                    raise
+                receipt, stored = self._receipt_of(key), self._source.head(key)
         recorder = Recorder(place.target if place else None, lambda: self._signing_key)
         return SnapshotSource(self._source, stored, self._context, receipt, recorder)
 

@@ -42,6 +42,12 @@ def test_a_name_without_its_folder_finds_the_backup(site, run_job, part):
     assert (result["outcome"], result["key"]) == ("Succeeded", site.key)
 
 
+def test_the_key_of_an_encrypted_copy_finds_the_plain_backup(site, run_job):
+    """With a single target, as with several."""
+    result, _ = run_job(choice=BackupChoice(key=f"{site.key}.age"))
+    assert (result["outcome"], result["key"]) == ("Succeeded", site.key)
+
+
 def test_a_failed_lookup_names_fields_and_keeps_its_warnings(run_job, with_dead_primary):
     """Neither the result nor the log names an option."""
     result, log = run_job(**with_dead_primary, choice=BackupChoice(latest=True))

@@ -136,7 +136,7 @@ def _options(command: Any) -> Any:
             "--force",
             is_flag=True,
             help="Also restore a backup with other unseal keys, which seals the server, or from a newer"
-            " version.",
+            " version. With --init, it only allows the newer version.",
         ),
         click.option(
             "--accept-other-keys",

@@ -11,6 +11,7 @@ from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.reconcile.restore.commands import FIND_OUT_NEEDS, TO_FIND_OUT
 from bao_backup.core.reconcile.restore.run_ended import SEE_WARNINGS
 from bao_backup.core.reconcile.restore.way_back import BY_FILE, TO_GO_BACK, refuses_safety_backup
 from bao_backup.core.restore.terms import as_options
@@ -23,8 +24,8 @@ _REPEATED = ("identity_secret", "force", "accept_other_keys", "deadline")
 
 
 def for_command(message: str, source: ClusterSelection) -> str:
-    """A message or a warning of the status. The command prints the warnings and the way back apart."""
-    message = message.partition(TO_GO_BACK)[0].replace(SEE_WARNINGS, "")
+    """A message or a warning of the status. The command prints the warnings and the commands apart."""
+    message = message.partition(TO_FIND_OUT)[0].partition(TO_GO_BACK)[0].replace(SEE_WARNINGS, "")
     document, command = DocumentAdvice(), advice_for(source)
     message = re.sub(
         re.escape(document.restore_key("")) + _VALUE, lambda key: command.restore_key(key[1]), message
@@ -33,6 +34,12 @@ def for_command(message: str, source: ClusterSelection) -> str:
         re.escape(document.read_from("")) + _VALUE, lambda name: command.read_from(name[1]), message
     )
     return as_options(message)
+
+
+def find_out(status: RestoreStatus) -> list[str]:
+    """The command that finds out the outcome, after what it needs. Empty unless the status advises it."""
+    command = status.message.partition(TO_FIND_OUT)[2]
+    return [f"finding out needs {FIND_OUT_NEEDS}", f"find out: {command}"] if command else []
 
 
 def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreStatus) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from math import ceil
@@ -16,7 +16,7 @@ from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
 from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
 from bao_backup.cli.commands.restore.kubernetes_options import check_options
-from bao_backup.cli.commands.restore.kubernetes_text import for_command, way_back
+from bao_backup.cli.commands.restore.kubernetes_text import find_out, for_command, way_back
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import DOING, RestoreChoice, check_choice, deadline_of
@@ -142,9 +142,23 @@ def document_of(
     except DocumentError as error:
         problems = error.problems
     if problems:
-        named = [Problem(as_options(problem.path), problem.expected) for problem in problems]
-        raise DocumentError(f"restore {names.namespace}/{names.name} by a Job", named)
+        raise _refusal(f"restore {names.namespace}/{names.name} by a Job", problems)
     return document
+
+
+def _refusal(doing: str, problems: Sequence[Problem]) -> DocumentError:
+    """The error in the terms of what the user can correct: an option, or the OpenBaoCluster."""
+    named = [_as_option(problem) for problem in problems]
+    wrong = (problem.path if problem.path.startswith("--") else "the OpenBaoCluster" for problem in named)
+    return DocumentError(doing, named, hint=f"correct {' and '.join(dict.fromkeys(wrong))}")
+
+
+def _as_option(problem: Problem) -> Problem:
+    path = as_options(problem.path)
+    if not path.startswith("--"):
+        return problem
+    option = path.partition(".")[0]  # --identity-secret sets a field below its own
+    return Problem(option, "expected 64 hex digits" if option == "--expect-sha256" else problem.expected)
 
 
 def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -> Json:
@@ -172,12 +186,14 @@ def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterat
         if name.startswith("expected"):
             yield f"which must have {name} {value}"
     if spec.get("initialize"):
+        if spec.get("force"):
+            yield "by force: also a backup of a newer version"
         yield "Its Job verifies the backup first, and changes nothing if any server is initialised."
         yield "Afterwards the servers need the unseal keys, or the seal, from the time of the backup."
         return
     if spec.get("force"):
         yield "by force: also a backup with other keys, which may seal the server, or of a newer version"
-    if spec.get("acceptOtherKeys"):
+    if spec.get("force") and spec.get("acceptOtherKeys"):
         yield "even if afterwards only other unseal keys than today's open the cluster"
     cluster = found.document.spec
     if cluster.connection is not None or cluster.replicas > 1:
@@ -211,9 +227,10 @@ async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> 
     print_message(f"the restore {namespace}/{name} is asked for")
     try:
         return await _follow(api, kind, namespace, name, stop)
-    except InterruptedRunError:
+    except InterruptedRunError as error:
         print_message(f"it goes on: kubectl -n {namespace} get obrestore {name} -o wide --watch")
-        raise
+        hint = "the restore continues without this command: do not run it again"
+        raise InterruptedRunError(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
 
 
 async def _follow(
@@ -257,7 +274,7 @@ def _report_end(
             write_out(f"next: {action.message}")
         if restart := status.condition(RESTART_REQUIRED):
             write_out(restart.message)
-    for line in way_back(found.document, source, status):
+    for line in (*find_out(status), *way_back(found.document, source, status)):
         print_message(line)
     if well:
         return 0

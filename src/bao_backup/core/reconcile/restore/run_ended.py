@@ -11,6 +11,7 @@ from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, conditions_with
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
+from bao_backup.core.reconcile.restore.commands import TO_FIND_OUT, find_out_command
 from bao_backup.core.reconcile.restore.next_steps import (
     INITIALIZE_UNKNOWN,
     NEXT,
@@ -20,8 +21,9 @@ from bao_backup.core.reconcile.restore.next_steps import (
     summarize_action,
 )
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
-from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition
+from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition, warnings_of
 from bao_backup.core.reconcile.restore.way_back import describe_search, describe_way_back, safety_target_name
+from bao_backup.core.restore.outcome import FIND_OUT
 from bao_backup.core.restore.standbys import restart_advice
 from bao_backup.core.restore.terms import as_fields
 from bao_backup.core.run.outcome import Result
@@ -153,6 +155,9 @@ def _ended(
     complete: tuple[str, str],
 ) -> RestoreStatus:
     """`complete` is the status and the reason of the condition `RestoreComplete`."""
+    advises_it = any(FIND_OUT in text for text in (message, *warnings_of(observed.status)))
+    if advises_it and (command := find_out_command(observed)):
+        message += TO_FIND_OUT + command
     condition = Condition(
         type="RestoreComplete",
         status=complete[0],

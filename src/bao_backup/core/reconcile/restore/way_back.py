@@ -5,6 +5,7 @@ from __future__ import annotations
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.reconcile.restore.commands import list_safety_backups_command
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 
 #: The start of the instructions for a document. `restore --kubernetes` prints a command in their place.
@@ -48,7 +49,7 @@ def refuses_safety_backup(cluster: OpenBaoCluster) -> bool:
 def describe_search(observed: ObservedRestore) -> str:
     """How to find the safety backup of a run that did not report it."""
     where = _in_target(safety_target_name(observed))
-    return f"bao-backup list --class pre-restore shows the safety backup{where}, if there is one"
+    return f"{list_safety_backups_command(observed)} shows the safety backup{where}, if there is one"
 
 
 def _in_target(name: str) -> str:

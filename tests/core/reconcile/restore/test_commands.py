@@ -1,0 +1,52 @@
+"""A restore with an unknown outcome ends its message with the whole command that finds out."""
+
+import shlex
+
+import pytest
+from tests.core.reconcile.restore.world import BACK, KEY, SAFETY, RestoreWorld
+
+from bao_backup.cli.commands.restore.command import restore_command
+from bao_backup.core.documents.target_url import parse_target_url
+from bao_backup.core.reconcile.restore.commands import TO_FIND_OUT
+
+
+def options_of(world):
+    """The options of the printed command, as the program parses them."""
+    _, _, *words = shlex.split(world.status().message.partition(TO_FIND_OUT)[2])
+    return restore_command.make_context("restore", words).params
+
+
+def test_it_names_the_backup_the_safety_backup_and_their_place():
+    """The run reported both keys."""
+    world = RestoreWorld()
+    world.ask()
+    world.settle()
+    world.end(reason="NoResult", exit_code=9, key=KEY, safety_key=SAFETY)
+    world.settle()
+    options, cluster = options_of(world), world.seen().cluster_document
+    assert (options["find_out"], options["key"], options["former"]) == (True, KEY, SAFETY)
+    assert options["cluster"] == f"{cluster.metadata.namespace}/{cluster.metadata.name}"
+    assert parse_target_url(options["target"]).bucket == cluster.spec.backup.target.bucket
+
+
+@pytest.mark.parametrize("key", ["", "their backups/it's mine.snap"])
+def test_a_run_that_reported_nothing(key):
+    """A backup that was made since must not count as the latest one."""
+    world = RestoreWorld()
+    world.ask({"spec.source": {"key": key} if key else {"latest": True}})
+    world.settle()
+    world.restores.lose_run(BACK)
+    world.settle()
+    options = options_of(world)
+    before = "" if key else f"{world.status().start_time:%Y-%m-%dT%H:%M:%SZ}"
+    assert (options["key"], options["before"], options["latest"]) == (key, before, False)
+
+
+def test_a_known_outcome_has_no_such_command():
+    """There is nothing to find out."""
+    world = RestoreWorld()
+    world.ask()
+    world.settle()
+    world.end(reason="RestoreRefused")
+    world.settle()
+    assert "--find-out" not in world.status().message
