@@ -108,7 +108,7 @@ _ISSUER = Form(
 _USAGES = {"crl-signing": 4, "issuing-certificates": 2, "ocsp-signing": 8}
 _BEHAVIORS = {0: "err", 1: "truncate", 2: "permit", 3: "always_enforce_err"}
 #: By the numbers of Go's crypto/x509.
-_ALGORITHMS = {0: "", 16: "Ed25519"} | {
+_ALGORITHMS = {0: "", 16: "Ed25519", 17: "MLDSA44", 18: "MLDSA65", 19: "MLDSA87"} | {
     first + step: name.format(bits)
     for first, name in ((4, "SHA{}WithRSA"), (10, "ECDSAWithSHA{}"), (13, "SHA{}WithRSAPSS"))
     for step, bits in enumerate((256, 384, 512))
