@@ -65,7 +65,7 @@ def server(request, cluster_of, tmp_path, capfd):
         server.ask("PUT", path, content)
     server.ask("PUT", "auth/used-userpass/users/bob", PASSWORD)
     yield server
-    for path in (*SETTINGS, *dict(mounts)):
+    for path in (*SETTINGS, *dict(mounts), "sys/auth/used-local"):
         server.status("DELETE", path)
 
 
@@ -86,8 +86,11 @@ def test_use_is_no_change(server):
         server.ask("PUT", "auth/used-approle/login", login | {"secret_id": secret_id})
 
     log_in("before")
+    server.ask("PUT", "sys/auth/used-local", {"type": "userpass", "local": True})
+    server.ask("PUT", "auth/used-local/users/bob", PASSWORD)
     old = server.save("old.snap")
     server.ask("PUT", "sys/rotate")
+    local = server.ask("PUT", "auth/used-local/login/bob", PASSWORD)["auth"]["entity_id"]
     log_in("after")
     server.ask("PUT", "auth/used-userpass/login/bob", PASSWORD)
     server.ask("PUT", "auth/token/create/used", {"policies": ["default"]})
@@ -98,7 +101,13 @@ def test_use_is_no_change(server):
     server.ask("PUT", "used-ssh/creds/r", {"ip": "127.0.0.1"})
     server.ask("PUT", "identity/oidc/key/used/rotate")
     server.ask("PUT", "auth/token/roles/used", SETTINGS["auth/token/roles/used"][0])
-    assert server.changes(old, server.save("new.snap")) == {}
+    new = server.save("new.snap")
+    assert server.changes(old, new) == {}
+
+    [alias] = server.read(f"identity/entity/id/{local}")["aliases"]
+    server.ask("DELETE", f"identity/entity-alias/id/{alias['id']}")
+    lost = server.changes(new, server.save("later.snap"))
+    assert lost == {"identity/entity-alias/": ("changed", "area")}
 
 
 def test_every_loss_is_named(server):

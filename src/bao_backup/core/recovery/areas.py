@@ -44,7 +44,8 @@ def _entities(text: bytes) -> Iterable[Member]:
     for entity in _bucket(text):
         aliases = [read_message(alias) for alias in entity.get(1, []) if isinstance(alias, bytes)]
         configured = entity.keys() & {4, 7, 8, 10, 11} or any(12 in alias for alias in aliases)
-        from_login = len(aliases) == 1 and bytes_field(entity, 3).startswith(b"entity_") and not configured
+        # The alias of a local auth method is not in its entity.
+        from_login = len(aliases) <= 1 and bytes_field(entity, 3).startswith(b"entity_") and not configured
         yield Member(b"".join([_without(entity, 1, 6), *sorted(map(_alias, aliases))]), from_login)
 
 
@@ -140,6 +141,7 @@ _OF_CORE = (
 _OF_NAMESPACE: _Table = {
     "sys/token/roles/": Area("auth/token/roles/", "the token roles"),
     **dict.fromkeys(("sys/token/", "sys/expire/", "sys/counters/", "sys/billing/", "sys/policy/")),
+    "pki-certificate-counts": None,
     "sys/login-mfa/": _MFA,
     "sys/mfa/": _MFA,
     "sys/password_policy/": Area("sys/policies/password/", "the password policies"),

@@ -37,10 +37,14 @@ COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
 @click.argument("path", default="")
 @click.option("--values", is_flag=True, help="Also print the values of changed fields. They are secrets.")
 def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str, values: bool) -> None:
-    """Show which secrets were added, removed, changed or moved from the backup OLD to NEW.
+    """Show what was added, removed, changed or moved from the backup OLD to NEW.
 
     OLD and NEW are files, or keys in the store. Without --values, only names and versions are printed.
-    It compares what `secrets list` shows. Of keys, CAs, connections and roles it never prints a value.
+    Of keys, CAs, connections and roles it never prints a value.
+
+    Namespaces, engines, auth methods and audit devices of every type are compared, too. Of all else, such as
+    users, groups, MFA rules and quotas, it names each area that changed. It leaves out what changes with
+    mere use, such as tokens, leases, secret ids and issued certificates.
     """
     path = path.lstrip("/")
     with opening.open_all(old, new, listing=True) as opened:
