@@ -37,7 +37,7 @@ OWN = {
     "cli/commands/init/": "what it wrote",
     "cli/commit.py": "this package",
     "pages/rendering.py": "this package",
-    "terminal/output.py": "this package",
+    "terminal/install_commands.py": "this package",
 }
 PARSERS = {"load", "load_all", "loads", "safe_load", "safe_load_all", "full_load"}
 

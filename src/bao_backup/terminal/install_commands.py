@@ -28,11 +28,12 @@ def _install_command(match: re.Match[str]) -> str:
 
 def _installer() -> str:
     from importlib.util import find_spec
+    from shutil import which
 
     python = shlex.quote(sys.executable)
     if find_spec("pip") is not None:
         return f"{python} -m pip install"
-    if os.path.exists(os.path.join(sys.prefix, "uv-receipt.toml")):
+    if which("uv"):
         return f"uv pip install --python {python}"
     return f"pip --python {python} install"
 
