@@ -67,10 +67,11 @@ def test_status_shows_all_and_writes_nothing(command, commit, file):
     before = file.read_bytes()
     shown = command("status", "--output", "json", config=None).json
     written = json.loads((RELEASES / commit / "status.json").read_text())
-    # That no manager runs is dated by the moment of asking.
-    assert {each["code"] for each in written.pop("findings", ())} <= {
-        each["code"] for each in shown["findings"]
-    }
+    # Findings depend on the moment of asking: the recorded backups are overdue by now.
+    for then, now in [(written, shown), *zip(written["clusters"], shown["clusters"], strict=True)]:
+        assert {finding["code"] for finding in then.pop("findings", ())} <= {
+            finding["code"] for finding in now["findings"]
+        }
     assert lost(written, shown) == []
     assert file.read_bytes() == before
     with closing(Database(file, Access.READ)) as database, pytest.raises(InternalError, match="readonly"):

@@ -33,6 +33,7 @@ def test_an_unknown_form_is_named(policy, archive, known):
     stored = {"archive/a": ARCHIVE, "archive/b": archive, "archive/c": ARCHIVE, "policy/b": policy}
     records = {name: json.dumps(value).encode() for name, value in stored.items() if value is not None}
     backup = SimpleNamespace(
+        mount=SimpleNamespace(full_path="transit/"),
         record=records.get,
         records=lambda top: (
             (name[len(top) :], text) for name, text in records.items() if name.startswith(top)
