@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from contextlib import redirect_stdout, suppress
 from io import StringIO
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -15,19 +15,38 @@ from bao_backup.blocking import FILE_SECONDS, within
 from bao_backup.cli.selection.cluster import ClusterSelection, name_and_receivers
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.catalog.others import is_backup_key
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.terminal.output import print_message, write_out
 from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
+if TYPE_CHECKING:
+    from bao_backup.core.notify.runs import RunReport
+    from bao_backup.flows.notify.one_run import Job
+
 Command = Callable[..., Any]
-_RESULT = "bao_backup.result"
+_RESULT, _TARGETS, _FAILED_COPIES = "bao_backup.result", "bao_backup.targets", "bao_backup.failed_copies"
 
 
 def announce(result: Result) -> None:
     """Hand the run's result to `announced`."""
     click.get_current_context().meta[_RESULT] = result
+
+
+def announce_targets(covered: Collection[str], tried: Mapping[str, Result] | None = None) -> None:
+    """Name the targets that the document gives to this command, with the results of those that it tried.
+
+    Without `tried`, the command's result is that of its only target. The command may fill both as it goes.
+    """
+    click.get_current_context().meta[_TARGETS] = covered, tried
+
+
+def failed_copies() -> Callable[[], Collection[str]]:
+    """A function that reads which targets have an open `CopyFailed`. Any thread may call it."""
+    read: Callable[[], Collection[str]] = click.get_current_context().meta.get(_FAILED_COPIES, tuple)
+    return read
 
 
 def announced_result() -> Result | None:
@@ -73,24 +92,21 @@ def _silently(run: Callable[[], Any]) -> Any:
 
 def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, options: dict[str, Any]) -> Any:
     import socket
-    from hashlib import sha256
 
-    from bao_backup.adapters.notify.ledger_file import LedgerFile
     from bao_backup.adapters.system import SystemClock
     from bao_backup.flows.notify.one_run import RunNotifications
-    from bao_backup.managers.folders import default_state
 
     def warn(error: BaoBackupError) -> None:
         print_message(f"warning: {error.message}")
 
-    notifiers = {}
-    for receiver, opened in notify.receivers(command=name).read().items():
+    notifiers = notify.receivers(command=name).read()
+    for opened in notifiers.values():
         if isinstance(opened, BaoBackupError):
             warn(opened)
-        else:
-            notifiers[receiver] = opened
     clock, meta, source = SystemClock(), click.get_current_context().meta, options["source"]
-    notifications = RunNotifications(name, notifiers, f"{name} on {socket.gethostname()}", clock, warn)
+    sender = f"{name} on {socket.gethostname()}"
+    notifications = RunNotifications(name, notifiers, _job_of(name, options), sender, clock, warn)
+    meta[_FAILED_COPIES] = notifications.failed_copies
     started = clock.now()
     notifications.begin()
     try:
@@ -103,12 +119,54 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         raise
     finally:
         if _RESULT in meta:
-            about = [source.config, source.cluster, source.target, options.get("into"), options.get("what")]
-            about += (options[each] for each in ("key", "unproven", "cluster_id") if each in options)
-            about += [source.target_name] if source.target_name else []
-            job = f"{name}-{sha256(ascii([*map(str, about)]).encode()).hexdigest()[:12]}"
-            store = LedgerFile((options.get("state") or default_state()) / f"notifications-{job}.json")
-            notifications.end(meta[_RESULT], *_cluster_of(name, source, meta[_RESULT]), store, job)
+            run_report = _report_of(name, options, meta[_RESULT], *meta.get(_TARGETS, (None, None)))
+            notifications.end(run_report, *_cluster_of(name, source, meta[_RESULT]))
+
+
+def _job_of(name: str, options: dict[str, Any]) -> Job:
+    """The job that these options make, with its ledger."""
+    from hashlib import sha256
+
+    from bao_backup.adapters.notify.ledger_file import LedgerFile
+    from bao_backup.core.documents.target_url import format_target_url, parse_target_url
+    from bao_backup.flows.notify.one_run import Job
+    from bao_backup.managers.folders import default_state
+
+    source, into = options["source"], options.get("into")
+    about = [source.config, source.cluster, source.target, into, options.get("what")]
+    about += (options[each] for each in ("key", "unproven", "cluster_id") if each in options)
+    about += [source.target_name] if source.target_name else []
+    job = f"{name}-{sha256(ascii([*map(str, about)]).encode()).hexdigest()[:12]}"
+    store = LedgerFile((options.get("state") or default_state()) / f"notifications-{job}.json")
+    with suppress(BaoBackupError):  # the run reports a wrong URL
+        if into and not _is_name(into):
+            return Job(job, store, format_target_url(parse_target_url(into)).partition("?")[0])
+    return Job(job, store)
+
+
+def _is_name(target: str) -> bool:
+    return ":" not in target and "/" not in target
+
+
+def _report_of(
+    name: str,
+    options: dict[str, Any],
+    result: Result,
+    covered: Collection[str] | None,
+    tried: Mapping[str, Result] | None,
+) -> RunReport:
+    """The report of the run. In it, the primary target has the empty name, as in findings."""
+    from bao_backup.core.notify.runs import RunReport
+
+    def subject(target: str) -> str:
+        return "" if target == PRIMARY else target
+
+    picked = (options["into"] if name == "copy" else options["source"].target_name) or ""
+    if covered and tried is None:
+        (picked,) = covered
+    picked = subject(picked) if _is_name(picked) else ""
+    results = {subject(target): outcome for target, outcome in (tried or {}).items()} or {picked: result}
+    return RunReport(name, result, results, covered or None, picked)
 
 
 def _cluster_of(name: str, source: ClusterSelection, result: Result) -> tuple[str, tuple[str, ...]]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from collections.abc import Set as AbstractSet
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -31,6 +32,18 @@ if TYPE_CHECKING:  # a manager's run reads no document
     from bao_backup.core.restore.settings import BackupLocation
 
 
+@dataclass(frozen=True)
+class TargetLog:
+    """What a backup from cron did in each target, for its notifications."""
+
+    #: Reads the targets whose last copy failed. They do not wait for their schedule.
+    failed_before: Callable[[], Collection[str]]
+    #: All targets of the document.
+    names: list[str] = field(default_factory=list)
+    #: The result of the attempt or the copy, for each target that was tried.
+    results: dict[str, Result] = field(default_factory=dict)
+
+
 def run_backups(
     load: Callable[[], RunSettings | SlotRuns],
     *,
@@ -38,6 +51,7 @@ def run_backups(
     result_file: Path | None,
     reporter: Reporter,
     retry: RetryPolicy | None,
+    targets: TargetLog,
 ) -> RunOutcome:
     """As `run_backup`, as this process's last work. A manager starts each attempt and each copy itself."""
 
@@ -48,7 +62,7 @@ def run_backups(
         return (
             attempt(loaded)
             if isinstance(loaded, RunSettings)
-            else _everywhere(loaded, attempt, context, environment)
+            else _everywhere(loaded, attempt, context, environment, targets)
         )
 
     return run_framed(
@@ -73,12 +87,15 @@ def _everywhere(
     attempt: Callable[[RunSettings], RunOutcome],
     context: RunContext,
     environment: Mapping[str, str],
+    targets: TargetLog,
 ) -> RunOutcome:
     """Each attempt and copy has its own deadline. Once a target has the backup, failures are warnings."""
+    targets.names.extend({**runs.backups, **runs.copies})
     tried: dict[str, RunOutcome] = {}
     for name, settings in runs.backups.items():
         context.cancellation.limit(settings.deadline_seconds)
         result, error = tried[name] = attempt(settings)
+        targets.results[name] = result
         if not may_blame_target(result):
             break
     failures = [_failure(target, each.result) for target, each in tried.items() if each.error]
@@ -91,7 +108,8 @@ def _everywhere(
     ]
     result = replace(result, target="" if name == PRIMARY else name)
     dead = {failure.name for failure in failures}
-    for target, copied in _copy_all(runs, name, dead, context, environment):
+    for target, copied in _copy_all(_with_repeats(runs, targets), name, dead, context, environment):
+        targets.results[target] = copied
         if not copied.succeeded:
             failures.append(_failure(target, copied))
             warnings.append(f"the copy to the target {target} failed: {failures[-1].message}")
@@ -100,6 +118,15 @@ def _everywhere(
     return RunOutcome(
         replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings)), None
     )
+
+
+def _with_repeats(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
+    """The runs, with each failed copy due now: only a copy shows that its target is repaired."""
+    repeated = targets.failed_before() if any(run.schedule for run in runs.copies.values()) else ()
+    copies = {
+        name: run._replace(schedule=None) if name in repeated else run for name, run in runs.copies.items()
+    }
+    return runs._replace(copies=copies)
 
 
 def _copy_all(

@@ -32,7 +32,7 @@ def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
         assert command("accept", first, "-o", "json").json["targets"] == ["spare", "offsite"]
         targets.back_up("--notify", hook.address)
         told = [state for state, code, _ in hook.told() if code == "InventoryDropped"]
-    assert told == ["firing", "resolved"]
+    assert told == ["firing", "firing", "resolved", "resolved"]
     assert (len(targets.names("offsite")), targets.findings()) == (2, set())
 
 

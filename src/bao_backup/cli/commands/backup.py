@@ -12,7 +12,7 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.blocking import FILE_SECONDS, within
-from bao_backup.cli.announce import announce, announced
+from bao_backup.cli.announce import announce, announce_targets, announced, failed_copies
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.backups import class_option
 from bao_backup.cli.selection.cluster import (
@@ -38,7 +38,7 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.expiry import is_due
 from bao_backup.core.text import duration_in_words, size_in_words
 from bao_backup.executor.backup import hold_own_claim
-from bao_backup.executor.targets import run_backups
+from bao_backup.executor.targets import TargetLog, run_backups
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.terminal.output import (
     discard_output,
@@ -135,6 +135,9 @@ def backup_command(  # noqa: PLR0913 - one for each option
 
     by_person = source.config is not None or source.target is not None
     retry = retry_policy(RetryPolicy, wait) if wait is not None or by_person else None
+    targets = TargetLog(failed_copies())
+    if not source.target_name:
+        announce_targets(targets.names, targets.results)
     with reporter_for(quiet=quiet) as reporter:
         done, error = run_backups(
             load,
@@ -142,6 +145,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
             result_file=result,
             reporter=reporter,
             retry=retry,
+            targets=targets,
         )
     announce(done)
     if error is not None:

@@ -12,11 +12,12 @@ from typing import Any
 import msgspec
 
 from bao_backup.blocking import within
-from bao_backup.cli.announce import announce, announced_result
+from bao_backup.cli.announce import announce, announce_targets, announced_result
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.executor.frame import LOAD_SECONDS
 from bao_backup.executor.result_file import leave_result
@@ -37,8 +38,10 @@ def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[C
     def decorate(command: Command) -> Command:
         @functools.wraps(command)
         def run(*arguments: Any, source: ClusterSelection, **options: Any) -> Any:
-            names = secondary_names(source, lambda there: applies(options, there))
+            names = _read_names(source, lambda there: applies(options, there))
             once = functools.partial(command, *arguments)
+            if names == []:
+                announce_targets([PRIMARY])
             return _run_each(once, source, options, names) if names else once(source=source, **options)
 
         return run
@@ -50,9 +53,14 @@ def secondary_names(
     source: ClusterSelection, applies: Callable[[BackupSpec], bool] = lambda _there: True
 ) -> list[str]:
     """The secondary targets that a command covers: none if its options pick one target."""
+    return _read_names(source, applies) or []
+
+
+def _read_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool]) -> list[str] | None:
+    """As `secondary_names`, but None unless a document was read."""
     config = source.config
     if config is None or source.target is not None or source.target_name:
-        return []
+        return None
 
     def read() -> list[str]:
         with open_document(config, source.cluster) as document:
@@ -62,16 +70,19 @@ def secondary_names(
     # The command reports a document that cannot be read.
     with suppress(BaoBackupError, TimeoutError):
         return within(LOAD_SECONDS, read)
-    return []
+    return None
 
 
 def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any], names: list[str]) -> int:
     answers: dict[str, Any] = {}
+    results: dict[str, Result] = {}
+    announce_targets([PRIMARY, *names], results)
     first_code, first_result, result_file = 0, None, options.get("result")
     for name in (PRIMARY, *names):
         if options["output"] != "json":
             write_out(f"{'' if name == PRIMARY else chr(10)}target {name}:")
         started, stopped = datetime.now(UTC), False
+        before = announced_result()
         with collecting_json() as printed, warnings_about("" if name == PRIMARY else name):
             try:
                 code = command(source=replace(source, target_name=name), **options) or 0
@@ -80,6 +91,8 @@ def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any
                 announce(failed(error, started=started, finished=datetime.now(UTC)))
                 printed[:] = printed or [{"reason": error.reason, "message": error.message}]
         answers[name] = msgspec.json.decode(msgspec.json.encode(printed[0])) if printed else {}
+        if (own := announced_result()) is not None and own is not before:
+            results[name] = own
         if not first_code and (result := announced_result()) and result.exit_code:
             first_result = result  # `verify` tells of damage that it passed over, and exits with 0
         if code and not first_code:

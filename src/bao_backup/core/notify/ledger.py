@@ -16,6 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.evidence import Absence
 from bao_backup.core.health.finding import TOLD_ONCE, Finding, Severity
 from bao_backup.core.health.roster import Roster
 from bao_backup.core.notify.message import Kind, Message, Notice, State
@@ -23,6 +24,8 @@ from bao_backup.core.notify.receivers import receivers_for
 from bao_backup.core.values import Moment, Value
 
 REMIND_EVERY = {Severity.CRITICAL: timedelta(hours=4), Severity.WARNING: timedelta(hours=24)}
+#: What receivers are told of a finding that is gone.
+ENDINGS = {Absence.REPAIRED: State.RESOLVED, Absence.UNWATCHED: State.REMOVED, Absence.UNKNOWN: None}
 #: So many causes of one finding are remembered. It is more than a finding has at once.
 _MOST_CAUSES = 40
 
@@ -59,20 +62,28 @@ class Entry(Value, frozen=True, kw_only=True):
 Ledger = dict[str, dict[Key, Entry]]
 #: Receiver -> the beginning of the period in which it got its last summary.
 Summaries = dict[str, Moment]
+#: Receiver -> since when it has refused all that it is owed.
+Outages = dict[str, Moment]
 
 
-class _Stored(Value, frozen=True, kw_only=True):
-    notifications: Literal[1]
-    entries: tuple[tuple[Key, str, Entry], ...] = ()
+class Notes(Value, frozen=True, kw_only=True):
+    """What is stored with the ledger."""
+
     clusters: Roster = msgspec.field(default_factory=dict)
     summaries: Summaries = msgspec.field(default_factory=dict)
+    outages: Outages = msgspec.field(default_factory=dict)
 
 
-def encode_ledger(ledger: Ledger, roster: Roster | None = None, summaries: Summaries | None = None) -> bytes:
+class _Stored(Notes, frozen=True, kw_only=True):
+    notifications: Literal[1]
+    entries: tuple[tuple[Key, str, Entry], ...] = ()
+
+
+def encode_ledger(ledger: Ledger, notes: Notes) -> bytes:
     """All that is remembered, as JSON. It has no URL, and no finding's message."""
     entries = ((key, name, entry) for name, own in ledger.items() for key, entry in own.items())
     in_order = tuple(sorted(entries, key=lambda each: each[:2]))
-    stored = _Stored(notifications=1, entries=in_order, clusters=roster or {}, summaries=summaries or {})
+    stored = _Stored(notifications=1, entries=in_order, **msgspec.structs.asdict(notes))
     return msgspec.json.encode(stored, order="deterministic")
 
 
@@ -84,14 +95,10 @@ def decode_ledger(content: bytes) -> Ledger:
     return ledger
 
 
-def decode_roster(content: bytes) -> Roster:
-    """As `decode_ledger`, for the roster."""
-    return _decode(content).clusters
-
-
-def decode_summaries(content: bytes) -> Summaries:
-    """As `decode_ledger`, for the summaries."""
-    return _decode(content).summaries
+def decode_notes(content: bytes) -> Notes:
+    """As `decode_ledger`, for the notes."""
+    stored = _decode(content)
+    return Notes(**{field: getattr(stored, field) for field in Notes.__struct_fields__})
 
 
 def _decode(content: bytes) -> _Stored:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
 
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
-from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.health.finding import Code, Finding, failure, found
 from bao_backup.core.health.remedies import backup_named_in
 from bao_backup.core.health.warnings import run_warning
@@ -25,35 +25,74 @@ FAILURES = {
 }
 
 
-def run_findings(command: str, result: Result) -> Iterator[Finding]:
-    """What a person must know of this result. No manager retries the run, so a failure is urgent."""
-    at = result.finished
-    if result.exit_code:
-        yield failure(FAILURES[command], at, command, result.reason, result.message, urgent=True)
-    if warnings := warnings_to_tell(result):
+class RunReport(NamedTuple):
+    """What a command did in each target. As in a finding's subject, the primary target has the empty name."""
+
+    command: str
+    #: Of the whole command.
+    result: Result
+    #: The targets that it tried. For `backup`, each has the result of an attempt or of a copy.
+    tried: Mapping[str, Result]
+    #: The targets that the document gives to this command. None: unknown.
+    covered: Collection[str] | None = None
+    #: The target that the options picked.
+    picked: str = ""
+
+    @property
+    def holder(self) -> str:
+        """For `backup`: the target that has the new backup."""
+        return self.result.target or self.picked
+
+
+def run_findings(run: RunReport) -> Iterator[Finding]:
+    """What a person must know of this run. No manager retries it, so a failure is urgent."""
+    command, at = run.command, run.result.finished
+    for name, result in ({run.picked: run.result} if command == "backup" else run.tried).items():
+        if result.exit_code:
+            work, code = _work(command, name), FAILURES[command]
+            yield failure(code, at, work, result.reason, result.message, urgent=True, subject=name)
+    if warnings := warnings_to_tell(run.result):
         yield run_warning(command, at, warnings)
-    if command == "backup":
-        yield from _backup_findings(result)
+    if command == "backup" and run.result.succeeded:
+        yield from _backup_findings(run)
 
 
-def _backup_findings(result: Result) -> Iterator[Finding]:
-    at = result.finished
-    for each in result.failed_targets:
-        if not result.target:
-            work = f"copy to the target {each.name}"
-            yield failure(Code.COPY_FAILED, at, work, each.reason, each.message, subject=each.name)
-        elif each.name == PRIMARY:
-            message = describe_fallback(result.target, each.reason, each.message)
-            yield found(Code.PRIMARY_TARGET_FAILING, at, message, reason=each.reason)
+def _work(command: str, target: str) -> str:
+    preposition = "to" if command in {"backup", "copy"} else "of"
+    return f"{command} {preposition} the target {target}" if target else command
+
+
+def _backup_findings(run: RunReport) -> Iterator[Finding]:
+    result, at = run.result, run.result.finished
+    for name, tried in run.tried.items():
+        if tried.succeeded:
+            continue
+        if name:
+            yield failure(
+                Code.COPY_FAILED, at, _work("copy", name), tried.reason, tried.message, subject=name
+            )
+        else:
+            message = describe_fallback(result.target, tried.reason, tried.message)
+            yield found(Code.PRIMARY_TARGET_FAILING, at, message, reason=tried.reason)
     if result.retention is not None and result.retention.failed:
-        yield found(Code.RETENTION_FAILED, at, result.retention.failed[0])
-    if result.forked:
-        yield found(Code.CLUSTER_FORKED, at, result.forked, causes=(backup_named_in(result.forked),))
-    if result.shrunk:
-        yield found(Code.INVENTORY_DROPPED, at, f"{result.shrunk} has shrunk since the backup before it")
+        yield found(Code.RETENTION_FAILED, at, result.retention.failed[0], subject=run.holder)
+    yield from _holds(run)
     if result.encryption_stopped:
-        yield found(Code.ENCRYPTION_STOPPED, at, ENCRYPTION_STOPPED)
+        yield found(Code.ENCRYPTION_STOPPED, at, ENCRYPTION_STOPPED, subject=run.picked)
     for expiry in result.expiries:
         if is_due(expiry, None, at):
             message = expiry.describe(at)
             yield found(Code.CREDENTIAL_EXPIRING, at, message, remedy=expiry.remedy, subject=expiry.subject)
+
+
+def _holds(run: RunReport) -> Iterator[Finding]:
+    """The holds in each target. One that the copies share with their source is told once."""
+    at, source = run.result.finished, run.tried[run.holder]
+    for name, result in run.tried.items():
+        where = f"in the target {name}, " if name else ""
+        if result.forked and (name == run.holder or not source.forked):
+            causes = (backup_named_in(result.forked),)
+            yield found(Code.CLUSTER_FORKED, at, where + result.forked, subject=name, causes=causes)
+        if result.shrunk and (name == run.holder or not source.shrunk):
+            message = f"{where}{result.shrunk} has shrunk since the backup before it"
+            yield found(Code.INVENTORY_DROPPED, at, message, subject=name)

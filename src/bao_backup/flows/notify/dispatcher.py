@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cache
@@ -14,13 +14,14 @@ from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.backups import awaits_retry
-from bao_backup.core.health.evidence import Absence, absence_of
+from bao_backup.core.health.evidence import absence_of
 from bao_backup.core.health.finding import TOLD_ONCE, Code, Finding, Severity, found, worst_first
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.roster import Roster, follow, removals
 from bao_backup.core.health.warnings import run_warning
-from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
+from bao_backup.core.notify.ledger import ENDINGS, Key, Open, delivered, message_of, notice_of, observe, owed
 from bao_backup.core.notify.message import Kind, Message, Notice, State
+from bao_backup.core.notify.outages import follow_outages, outage_finding, undeliverable
 from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
 from bao_backup.core.notify.receivers import receivers_for, unknown_receivers
 from bao_backup.core.notify.summary import period_start, summary_of
@@ -37,7 +38,6 @@ _FORGOTTEN_BY_RESTART = (Code.WRITES_REFUSED, Code.RECEIVER_FAILING)
 _FAILURES_FOR_FINDING = 2
 #: The most findings of one code that are shown as the manager's own, and the most deliveries.
 _MOST_SHOWN = 20
-_ENDINGS = {Absence.REPAIRED: State.RESOLVED, Absence.UNWATCHED: State.REMOVED, Absence.UNKNOWN: None}
 
 
 @dataclass
@@ -103,13 +103,16 @@ class Dispatcher:
             self._record(name, channel)
         told = without_pings(notifiers)
         current = self._observe(fleet, told, stored=self._always or bool(notifiers))
+        due = {name: owed(self._ledger.entries, name, current, told.keys(), fleet.at) for name in told}
+        refusing = [name for name, notices in due.items() if notices and self._refuses(name)]
+        self._ledger.outages = follow_outages(self._ledger.outages, refusing, fleet.at)
         for name, channel in idle.items():
             if self._clock.monotonic() < channel.not_before:
                 continue
             if channel.notifier.role.watches == "backup" and alive:
-                self._ping(channel, fleet, current)
+                self._ping(channel, fleet, self._alarms(current, due, fleet.at))
             elif name in told:
-                notices = owed(self._ledger.entries, name, current, told.keys(), fleet.at)
+                notices = due[name]
                 if is_due(channel.history, notices, self._clock.monotonic()):
                     self._start(
                         channel, message_of(self._ledger.entries, name, notices, self._source, fleet.at)
@@ -162,7 +165,7 @@ class Dispatcher:
         self, key: Key, since: datetime, cluster: ClusterHealth | None, now: datetime
     ) -> State | None:
         if cluster is not None:
-            return _ENDINGS[absence_of(key.code, since, cluster, now, key.subject)]
+            return ENDINGS[absence_of(key.code, since, cluster, now, key.subject)]
         if key.cluster:
             member = self._ledger.roster.get(key.cluster)
             return None if member is not None and not member.announced else State.REMOVED
@@ -187,13 +190,36 @@ class Dispatcher:
             self._ledger.sync()
             self._synced = self._clock.monotonic()
 
-    def _ping(self, channel: _Channel, fleet: Fleet, current: Mapping[Key, Open]) -> None:
-        kind = Kind.FAILURE if any(each.critical for each, _ in current.values()) else Kind.SUCCESS
+    def _refuses(self, name: str) -> bool:
+        """Whether the receiver cannot be used, or has failed. A restart does not end its outage."""
+        channel = self._channels.get(name)
+        return (
+            channel is None or channel.failures > 0 or (name in self._ledger.outages and not channel.history)
+        )
+
+    def _alarms(
+        self, current: Mapping[Key, Open], due: Mapping[str, Sequence[Notice]], now: datetime
+    ) -> tuple[Notice, ...]:
+        """Why the ping fails: critical findings that last, and findings that reach nobody."""
+        critical = [
+            notice_of(key.cluster, finding)
+            for key, (finding, _) in current.items()
+            if finding.critical and key.code not in TOLD_ONCE
+        ]
+        outages = self._ledger.outages
+        if stuck := undeliverable(self._ledger.entries, due, outages, now):
+            others = (
+                notice for notice in stuck if notice.severity != Severity.CRITICAL or notice.code in TOLD_ONCE
+            )
+            return (*critical, notice_of("", outage_finding(stuck, outages)), *others)
+        return tuple(critical)
+
+    def _ping(self, channel: _Channel, fleet: Fleet, notices: tuple[Notice, ...]) -> None:
+        kind = Kind.FAILURE if notices else Kind.SUCCESS
         if channel.last_kind is None and not channel.failures:
             kind = Kind.START
         if kind is channel.last_kind and self._clock.monotonic() - channel.history[-1].at < PING_EVERY:
             return
-        notices = tuple(notice_of(key.cluster, each) for key, (each, _) in current.items() if each.critical)
         message = Message(id=uuid4().hex, kind=kind, time=fleet.at, source=self._source, notices=notices)
         self._start(channel, message)
 

@@ -4,21 +4,35 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping
+from datetime import timedelta
+from functools import partial
+from typing import NamedTuple
 from uuid import uuid4
 
 from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.finding import Code
-from bao_backup.core.notify.ledger import Key, Open, delivered, message_of, notice_of, observe, owed
-from bao_backup.core.notify.message import Kind, Message, State
-from bao_backup.core.notify.runs import FAILURES, run_findings
-from bao_backup.core.run.outcome import Result
+from bao_backup.core.notify.ledger import ENDINGS, Key, Open, delivered, message_of, notice_of, observe, owed
+from bao_backup.core.notify.message import Kind, Message, Notice, State
+from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER, follow_outages, outage_finding, undeliverable
+from bao_backup.core.notify.run_evidence import absence_after
+from bao_backup.core.notify.runs import FAILURES, RunReport, run_findings
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
-from bao_backup.ports.notifier import LedgerStore, Notifier, without_pings
+from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings
 
 _ATTEMPTS = 2
+
+
+class Job(NamedTuple):
+    """One line of a crontab."""
+
+    #: Tells its findings from those of other jobs while the cluster is not known.
+    name: str
+    store: LedgerStore
+    #: Does so otherwise, where the job's target has no name: the location of `copy --into URL`.
+    subject: str = ""
 
 
 class RunNotifications:
@@ -27,76 +41,100 @@ class RunNotifications:
     def __init__(
         self,
         command: str,
-        notifiers: Mapping[str, Notifier],
+        notifiers: Notifiers,
+        job: Job,
         source: str,
         clock: Clock,
         warn: Callable[[BaoBackupError], None],
     ) -> None:
-        self._command, self._notifiers, self._source = command, notifiers, source
+        self._command, self._job, self._source = command, job, source
         self._clock, self._warn = clock, warn
+        self._usable = {
+            name: notifier for name, notifier in notifiers.items() if not isinstance(notifier, BaoBackupError)
+        }
+        # One that cannot be used is owed its messages only if no other can stand in.
+        self._names = list(without_pings(self._usable) or without_pings(notifiers))
+        self._ledger = SavedLedger(job.store, warn)
         self._start = threading.Thread(target=self._send_ping, args=(Kind.START,), daemon=True)
 
     def begin(self) -> None:
         """Ping the start, without waiting for it."""
         self._start.start()
 
-    def end(
-        self, result: Result, cluster: str, chosen: tuple[str, ...], store: LedgerStore, job: str
-    ) -> None:
-        """Tell each failure, the end of earlier findings, and what an earlier run could not deliver.
+    def failed_copies(self) -> set[str]:
+        """The targets whose copy the receivers believe to fail."""
+        if self._names:
+            self._ledger.sync()
+        entries = (item for own in self._ledger.entries.values() for item in own.items())
+        return {key.subject for key, entry in entries if key.code == Code.COPY_FAILED and not entry.ended}
 
-        If the cluster is not known, `job` tells its findings from those of other jobs.
-        """
-        subject = "" if cluster else job
-        now, names = self._clock.now(), list(without_pings(self._notifiers))
-        current = {
-            Key(cluster, each.code, each.subject or subject): Open(
-                replace(each, subject=each.subject or subject), chosen
+    def end(self, run: RunReport, cluster: str, chosen: tuple[str, ...]) -> None:
+        """Tell each failure, the end of earlier findings, and what an earlier run could not deliver."""
+        subject = self._job.subject if cluster else self._job.name
+        findings = (replace(finding, subject=finding.subject or subject) for finding in run_findings(run))
+        current = {Key(cluster, finding.code, finding.subject): Open(finding, chosen) for finding in findings}
+        if self._names:
+            self._observe(run, cluster, current)
+        notices = tuple(notice_of(key.cluster, finding) for key, (finding, _) in current.items())
+
+        def ping(alarms: tuple[Notice, ...] = ()) -> None:
+            self._start.join()
+            self._send_ping(
+                Kind.FAILURE if run.result.exit_code or alarms else Kind.SUCCESS, alarms + notices
             )
-            for each in run_findings(self._command, result)
-        }
-        ledger, messages = SavedLedger(store, self._warn), {}
-        if names:
-            ledger.sync()
-            failure = Key(cluster, FAILURES[self._command], subject)
-            # Each failure is news. And a failed run says nothing about retention or credentials.
-            for name, own in ledger.entries.items() if result.exit_code else ():
-                ledger.entries = ledger.entries | {name: {k: v for k, v in own.items() if k != failure}}
-            ledger.entries = observe(
-                ledger.entries,
-                current,
-                names,
-                ending=lambda key, _since: _ending(key, cluster),
-                unsure=_unsure(result),
-            )
-            ledger.sync()
-        for name in names:
-            if notices := owed(ledger.entries, name, current, names, now):
-                messages[name] = message_of(ledger.entries, name, notices, self._source, now)
+
+        if run.result.succeeded and (self._ledger.outages or self._ledger.trouble):
+            ping(self._tell(current))
+        else:  # no receiver can change this ping, so none delays it
+            _at_once((ping, partial(self._tell, current)))
+
+    def _observe(self, run: RunReport, cluster: str, current: Mapping[Key, Open]) -> None:
+        ledger = self._ledger
+        ledger.sync()
+        failures = {key for key in current if key.code == FAILURES[self._command]}  # each one is news
+        ledger.entries = observe(
+            {
+                name: {key: entry for key, entry in own.items() if key not in failures}
+                for name, own in ledger.entries.items()
+            },
+            current,
+            self._names,
+            ending=lambda key, _since: self._ending(key, run, cluster),
+        )
+        ledger.sync()
+
+    def _ending(self, key: Key, run: RunReport, cluster: str) -> State | None:
+        if cluster and key.cluster not in {"", cluster}:  # it was renamed
+            return State.REMOVED if run.result.succeeded else None
+        subject = "" if key.subject in {self._job.name, self._job.subject} else key.subject
+        return ENDINGS[absence_after(run, key.code, subject)]
+
+    def _tell(self, current: Mapping[Key, Open]) -> tuple[Notice, ...]:
+        """Send each receiver what it is owed. Returns why the ping must fail, if findings reach nobody."""
+        ledger, now = self._ledger, self._clock.now()
+        if not self._names:
+            return ()
+        due = {name: owed(ledger.entries, name, current, self._names, now) for name in self._names}
         accepted: list[str] = []
 
         def tell(name: str) -> None:
-            if self._send(name, messages[name]):
+            if self._send(name, message_of(ledger.entries, name, due[name], self._source, now)):
                 accepted.append(name)
 
-        def ping() -> None:
-            self._start.join()
-            self._send_ping(Kind.FAILURE if result.exit_code else Kind.SUCCESS, current.items())
-
-        threads = [threading.Thread(target=tell, args=(name,), daemon=True) for name in messages]
-        threads.append(threading.Thread(target=ping, daemon=True))
-        for thread in threads:
-            thread.start()
-        for thread in threads:
-            thread.join()
+        _at_once(partial(tell, name) for name in due if due[name] and name in self._usable)
         for name in accepted:
-            ledger.entries = delivered(ledger.entries, name, messages[name].notices, now)
-            ledger.sync()
+            ledger.entries = delivered(ledger.entries, name, due[name], now)
+        refusing = [name for name in due if due[name] and name not in accepted]
+        ledger.outages = follow_outages(ledger.outages, refusing, now)
+        ledger.sync()
+        # Without a ledger, no later run would know how long the outage has lasted.
+        patience = timedelta() if ledger.trouble else UNDELIVERABLE_AFTER
+        stuck = undeliverable(ledger.entries, due, ledger.outages, now, patience)
+        return (notice_of("", outage_finding(stuck, ledger.outages)),) if stuck else ()
 
-    def _send_ping(self, kind: Kind, findings: Iterable[tuple[Key, Open]] = ()) -> None:
+    def _send_ping(self, kind: Kind, notices: tuple[Notice, ...] = ()) -> None:
         # Each command has its own ping: a scrub that passes must not hide missing backups.
-        for name in (name for name, each in self._notifiers.items() if each.role.watches == self._command):
-            notices = tuple(notice_of(key.cluster, each.finding) for key, each in findings)
+        for name in (name for name, each in self._usable.items() if each.role.watches == self._command):
             now = self._clock.now()
             message = Message(id=uuid4().hex, kind=kind, time=now, source=self._source, notices=notices)
             self._send(name, message, 1 if kind is Kind.START else _ATTEMPTS)
@@ -104,7 +142,7 @@ class RunNotifications:
     def _send(self, name: str, message: Message, attempts: int = _ATTEMPTS) -> bool:
         for left in reversed(range(attempts)):
             try:
-                self._notifiers[name].send(message)
+                self._usable[name].send(message)
             except BaoBackupError as error:
                 if not left:
                     self._warn(error)
@@ -113,13 +151,9 @@ class RunNotifications:
         return False
 
 
-def _unsure(result: Result) -> tuple[Code, ...]:
-    """The findings of which this run shows nothing. A target that failed may still have a hold."""
-    if result.exit_code:
-        return tuple(Code)
-    return (Code.CLUSTER_FORKED, Code.INVENTORY_DROPPED) if result.failed_targets else ()
-
-
-def _ending(key: Key, cluster: str) -> State:
-    """How a run for `cluster` ends an earlier finding. After a rename, it shows nothing of the old name."""
-    return State.REMOVED if cluster and key.cluster not in {"", cluster} else State.RESOLVED
+def _at_once(calls: Iterable[Callable[[], object]]) -> None:
+    threads = [threading.Thread(target=call, daemon=True) for call in calls]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()

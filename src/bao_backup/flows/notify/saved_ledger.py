@@ -8,10 +8,11 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.roster import Roster
 from bao_backup.core.notify.ledger import (
     Ledger,
+    Notes,
+    Outages,
     Summaries,
     decode_ledger,
-    decode_roster,
-    decode_summaries,
+    decode_notes,
     encode_ledger,
 )
 from bao_backup.ports.notifier import LedgerStore
@@ -37,6 +38,7 @@ class SavedLedger:
         entries: the ledger.
         roster: the clusters that the manager backs up. It is stored with the ledger.
         summaries: when each receiver got its last one. They are stored with it, too.
+        outages: since when receivers refuse their messages. So are they.
         trouble: why the store failed at the last `sync`.
     """
 
@@ -44,9 +46,10 @@ class SavedLedger:
         self.entries: Ledger = {}
         self.roster: Roster = {}
         self.summaries: Summaries = {}
+        self.outages: Outages = {}
         self.trouble: BaoBackupError | None = None
         self._store, self._warn = store, warn
-        self._saved: tuple[Ledger, Roster, Summaries] | None = None
+        self._saved: tuple[Ledger, Notes] | None = None
 
     @property
     def loaded(self) -> bool:
@@ -57,12 +60,14 @@ class SavedLedger:
         """Load the ledger if that has not succeeded yet, then save what has changed."""
         try:
             if self._saved is None:
-                stored, roster, summaries = self._saved = self._decode(self._store.load())
+                stored, notes = self._saved = self._decode(self._store.load())
                 names = stored.keys() | self.entries.keys()
                 self.entries = {name: stored.get(name, {}) | self.entries.get(name, {}) for name in names}
-                self.roster = roster | self.roster
-                self.summaries = summaries | self.summaries
-            if (current := (self.entries, self.roster, self.summaries)) != self._saved:
+                self.roster = notes.clusters | self.roster
+                self.summaries = notes.summaries | self.summaries
+                self.outages = self.outages | notes.outages
+            notes = Notes(clusters=self.roster, summaries=self.summaries, outages=self.outages)
+            if (current := (self.entries, notes)) != self._saved:
                 self._store.save(encode_ledger(*current))
                 self._saved = current
         except BaoBackupError as error:
@@ -72,9 +77,9 @@ class SavedLedger:
         else:
             self.trouble = None
 
-    def _decode(self, content: bytes) -> tuple[Ledger, Roster, Summaries]:
+    def _decode(self, content: bytes) -> tuple[Ledger, Notes]:
         try:
-            return decode_ledger(content), decode_roster(content), decode_summaries(content)
+            return decode_ledger(content), decode_notes(content)
         except BaoBackupError as error:
             self._warn(error)
-            return {}, {}, {}
+            return {}, Notes()

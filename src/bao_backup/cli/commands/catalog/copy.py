@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from bao_backup.cli.announce import announce, announced
+from bao_backup.cli.announce import announce, announce_targets, announced
 from bao_backup.cli.commands.catalog.verify import print_verdicts
 from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.backups import time_options
@@ -90,6 +90,8 @@ def copy_command(
     Only the `retention` of one of `secondaryTargets` deletes backups. The `maxAge` of `copy` applies unless
     --into, --since or --until is given.
     """
+    destination: list[str] = []  # `load` finds its name, in another thread
+    announce_targets(destination)
 
     def load() -> CopyOrder:
         # A wrong BAO_BACKUP_IDENTITY must not stop the regular copies, which decrypt nothing.
@@ -107,6 +109,8 @@ def copy_command(
         if wanted != selection and not quiet:
             print_message("spec.backup.copy.maxAge leaves older backups out; --since copies them, too")
         settings = _settings_for(selected, into, source)
+        if settings is not None and settings.secondary is not None:
+            destination.append(settings.secondary.name)
         second = open_second(settings)
         for warning in second.target.warnings:
             print_message(f"warning: {warning}")
