@@ -3363,6 +3363,8 @@ spec:
                         lastBackupCount:
                           type: integer
                           format: int64
+                        repeatDue:
+                          type: boolean
                         schedule:
                           description: The schedule that determines slots, and its start. A changed schedule
                             creates no slots in the past.
@@ -3426,6 +3428,8 @@ spec:
                         lastBackupCount:
                           type: integer
                           format: int64
+                        repeatDue:
+                          type: boolean
                         schedule:
                           description: The schedule that determines slots, and its start. A changed schedule
                             creates no slots in the past.
@@ -3489,6 +3493,8 @@ spec:
                         lastBackupCount:
                           type: integer
                           format: int64
+                        repeatDue:
+                          type: boolean
                         schedule:
                           description: The schedule that determines slots, and its start. A changed schedule
                             creates no slots in the past.
@@ -3552,6 +3558,8 @@ spec:
                         lastBackupCount:
                           type: integer
                           format: int64
+                        repeatDue:
+                          type: boolean
                         schedule:
                           description: The schedule that determines slots, and its start. A changed schedule
                             creates no slots in the past.
@@ -3624,6 +3632,8 @@ spec:
                               lastBackupCount:
                                 type: integer
                                 format: int64
+                              repeatDue:
+                                type: boolean
                               schedule:
                                 description: The schedule that determines slots, and its start. A changed
                                   schedule creates no slots in the past.
@@ -3687,6 +3697,8 @@ spec:
                               lastBackupCount:
                                 type: integer
                                 format: int64
+                              repeatDue:
+                                type: boolean
                               schedule:
                                 description: The schedule that determines slots, and its start. A changed
                                   schedule creates no slots in the past.
@@ -3750,6 +3762,8 @@ spec:
                               lastBackupCount:
                                 type: integer
                                 format: int64
+                              repeatDue:
+                                type: boolean
                               schedule:
                                 description: The schedule that determines slots, and its start. A changed
                                   schedule creates no slots in the past.

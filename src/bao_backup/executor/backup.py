@@ -15,7 +15,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.continuity import FORK_ADVICE
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import catalogue, count_damaged
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, encryption_stopped, of_one_slot
@@ -186,6 +186,7 @@ def _finish(
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
     warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
     backups, fault = _list_backups(settings.prefix, store, taken)
+    damaged = None if fault else count_damaged(backups)
     if forked := describe_fork(store, backups):
         name = next(backup.key for backup in backups if backup.forked).rpartition("/")[2]
         warnings += (f"{forked}; retention is on hold: {FORK_ADVICE} {name}",)
@@ -229,6 +230,7 @@ def _finish(
         encryption_stopped=stopped,
         last_verified=verified,
         last_drilled=drilled,
+        damaged=damaged,
         location=store.location,
         stored=len(backups) - (retention.dropped_count if retention else 0),
     )

@@ -81,6 +81,7 @@ PLANS: dict[str, tuple[tuple[StoredBackup, ...], ScrubPolicy, list[int], list[in
         [],
         0,
     ),
+    "a damaged one, though it is new": ((backup(1, proven=False, damaged=True),), MONTH, [1], [], 0),
     "a damaged one may be whole by now, an unproven one is not read": (
         (backup(40, proven=False, damaged=True), backup(50, proven=False)),
         MONTH,

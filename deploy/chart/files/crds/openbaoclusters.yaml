@@ -3215,6 +3215,8 @@ spec:
                       lastBackupCount:
                         type: integer
                         format: int64
+                      repeatDue:
+                        type: boolean
                       schedule:
                         description: The schedule that determines slots, and its start. A changed schedule creates
                           no slots in the past.
@@ -3278,6 +3280,8 @@ spec:
                       lastBackupCount:
                         type: integer
                         format: int64
+                      repeatDue:
+                        type: boolean
                       schedule:
                         description: The schedule that determines slots, and its start. A changed schedule creates
                           no slots in the past.
@@ -3341,6 +3345,8 @@ spec:
                       lastBackupCount:
                         type: integer
                         format: int64
+                      repeatDue:
+                        type: boolean
                       schedule:
                         description: The schedule that determines slots, and its start. A changed schedule creates
                           no slots in the past.
@@ -3404,6 +3410,8 @@ spec:
                       lastBackupCount:
                         type: integer
                         format: int64
+                      repeatDue:
+                        type: boolean
                       schedule:
                         description: The schedule that determines slots, and its start. A changed schedule creates
                           no slots in the past.
@@ -3476,6 +3484,8 @@ spec:
                             lastBackupCount:
                               type: integer
                               format: int64
+                            repeatDue:
+                              type: boolean
                             schedule:
                               description: The schedule that determines slots, and its start. A changed schedule
                                 creates no slots in the past.
@@ -3539,6 +3549,8 @@ spec:
                             lastBackupCount:
                               type: integer
                               format: int64
+                            repeatDue:
+                              type: boolean
                             schedule:
                               description: The schedule that determines slots, and its start. A changed schedule
                                 creates no slots in the past.
@@ -3602,6 +3614,8 @@ spec:
                             lastBackupCount:
                               type: integer
                               format: int64
+                            repeatDue:
+                              type: boolean
                             schedule:
                               description: The schedule that determines slots, and its start. A changed schedule
                                 creates no slots in the past.

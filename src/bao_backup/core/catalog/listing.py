@@ -160,6 +160,11 @@ def _is_outdated(damaged: datetime, backup: StoredBackup, verified: Sequence[dat
     return backup.modified - damaged >= SAME_OBJECT and any(moment >= written for moment in verified)
 
 
+def count_damaged(backups: Iterable[StoredBackup]) -> int:
+    """How many of the backups are recorded as damaged, or lost."""
+    return sum(backup.damaged or backup.lost for backup in backups)
+
+
 def age_order(backup: StoredBackup) -> tuple[datetime, datetime, str]:
     """The sort key for the oldest first: by slot, then by the time of storing."""
     return backup.taken, backup.modified, backup.key

@@ -91,7 +91,7 @@ def plan_scrub(
     backups = tuple(backups)
     read = {backup.key: known.get(backup.key, last_read(backup, now)) for backup in backups}
     every = timedelta(days=policy.every_days)
-    due = [b for b in backups if b.lost or ((b.proven or b.damaged) and now - read[b.key] >= every - _EARLY)]
+    due = [b for b in backups if b.lost or b.damaged or (b.proven and now - read[b.key] >= every - _EARLY)]
     readable = [backup for backup in backups if backup.good and not backup.archived]
     if at_least_one and readable and not any(backup.good and not backup.archived for backup in due):
         unread = [backup for backup in readable if not backup.verified]

@@ -179,6 +179,8 @@ class UpkeepStatus(Value, frozen=True, kw_only=True):
     last_scheduled_at: Moment | None = None
     #: `successfulBackups` when the last run was started.
     last_backup_count: int = 0
+    #: Whether it has failed, and runs again before its next slot.
+    repeat_due: bool = False
     schedule: ObservedSchedule | None = None
 
 

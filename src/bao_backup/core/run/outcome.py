@@ -92,6 +92,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: For a backup: its store, and how many backups the cluster's folder has after retention. 0: unknown.
     location: str = ""
     stored: int = 0
+    #: For a backup and a copy: how many backups in its target are damaged or lost. None: unknown.
+    damaged: int | None = None
     #: For a backup from cron: the fallback target that has it, and the targets that failed.
     #: For a restore: the fallback target that has the safety backup.
     target: str = ""

@@ -19,7 +19,7 @@ from bao_backup.core.catalog.copies import (
     wanted_copies,
 )
 from bao_backup.core.catalog.holds import describe_mark
-from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.listing import age_order, count_damaged
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.retention import sparing
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
@@ -138,6 +138,8 @@ class Copied:
     holds: Holds = field(default_factory=Holds)
     #: Whether the first route led the other way, into the primary target.
     handover: bool = False
+    #: How many backups in the second target are recorded as damaged, or lost. None: unknown.
+    damaged: int | None = None
 
     @property
     def verdicts(self) -> list[VerifiedBackup]:
@@ -255,6 +257,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         tuple(source.selected.target.location for source in planned.sources),
         _holds_in(second, copies),
         planned.handover is not None,
+        None if error else count_damaged(copies),
     )
 
 
@@ -283,7 +286,9 @@ def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
             finished=finished,
             warnings=done.warnings,
         )
-    return msgspec.structs.replace(result, shrunk=done.holds.shrunk, forked=done.holds.forked)
+    return msgspec.structs.replace(
+        result, shrunk=done.holds.shrunk, forked=done.holds.forked, damaged=done.damaged
+    )
 
 
 def _describe_success(done: Copied) -> str:

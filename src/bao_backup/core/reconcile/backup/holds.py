@@ -27,6 +27,13 @@ def record_holds_of_copy(current: Round, target: str, result: Result) -> None:
             current.remove_condition(type_)
 
 
+def has_hold(current: Round, target: str) -> bool:
+    """Whether a secondary target has a hold of its own."""
+    return any(
+        current.status.condition(f"{reason}-{target}") for reason in (INVENTORY_DROPPED, CLUSTER_FORKED)
+    )
+
+
 def forget_holds(current: Round, target: str) -> None:
     """Remove the conditions of a target that has left the document."""
     for reason in (INVENTORY_DROPPED, CLUSTER_FORKED):

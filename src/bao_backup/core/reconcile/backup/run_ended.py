@@ -14,6 +14,7 @@ from bao_backup.core.reconcile.backup.due_run import deadline_of_slot, give_up_a
 from bao_backup.core.reconcile.backup.fallback import fall_back, record_target, with_primary_failure
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
 from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
+from bao_backup.core.reconcile.backup.repeats import repeat_after_backup
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result
@@ -47,6 +48,7 @@ def _follow(current: Round, attempt: Attempt) -> None:
         if run.result is not None and run.result.succeeded:
             record_target(current, attempt, run.result)
             record_success(current, attempt, run.result)
+            repeat_after_backup(current, attempt, run.result)
         elif not fall_back(current, attempt, run.result):
             run = replace(run, result=with_primary_failure(attempt, run.result))
             record_failed_run(current, attempt, run, give_up_at(current.observed, attempt))

@@ -20,6 +20,7 @@ from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.holds import forget_holds, record_holds_of_copy
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
+from bao_backup.core.reconcile.backup.repeats import repeat_after_copy
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_checks, record_warnings
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, UpkeepSpec, kinds_of
@@ -118,14 +119,14 @@ def _start_if_due(
         wake = _retry_at(kind, status)
         if count >= spec.every_successful_backups or (wake is not None and wake <= now):
             slot, wake = now.replace(microsecond=0), None
-            if slot == status.last_scheduled_at:  # the name is taken
-                return status, slot + timedelta(seconds=1)
     elif document.spec.backup is not None:
         status, since = _follow_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
         schedule = Schedule.parse(spec.schedule, document.spec.backup.time_zone)
         slot, wake = schedule.latest_between(since, now), schedule.next_after(now)
-    if slot is None and _awaits_handover(current, kind):
+    if slot is None and (status.repeat_due or _awaits_handover(current, kind)):
         slot = now.replace(microsecond=0)
+    if slot is not None and slot == status.last_scheduled_at:  # the name is taken
+        return status, slot + timedelta(seconds=1)
     if slot is None or status.active is not None:
         return status, wake
     if document.spec.paused or restore_hold(document) or observed.stopping or observed.terminating:
@@ -147,6 +148,7 @@ def _start_if_due(
         active=ActiveUpkeep(name=name, started_at=now),
         last_scheduled_at=slot,
         last_backup_count=current.status.successful_backups,
+        repeat_due=False,
     )
     return started, wake
 
@@ -246,10 +248,12 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         key=result.key,
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
-    status = replace(status, active=None, last=last)
+    # A run that began before the repair may fail, and its repeat stays due.
+    status = replace(status, active=None, last=last, repeat_due=status.repeat_due and not result.succeeded)
     record_warnings(current, kind.words, result)
     if kind.task is Task.COPY:
         record_holds_of_copy(current, kind.target or COPY, result)
+        repeat_after_copy(current, kind.target, result)
     if not kind.target:
         record_checks(current, result)
     if result.succeeded:
