@@ -98,6 +98,10 @@ def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
     ("ran", "text"),
     [
         (f"list {DOCUMENT}", "use the bao-backup that wrote it"),
+        (
+            "trigger --kubernetes --cluster x",
+            "use bao-backup trigger: wrong; bao-backup trigger --help",
+        ),
         (f"list {DOCUMENT}", "run: bao-backup verify --target 's3://other?a=b' latest"),
         (f"list {DOCUMENT}", "bao-backup prove 5c7ad90e --config b.yaml"),
         (

@@ -112,6 +112,8 @@ class HintCompleter:
         path, command = self._find_command(self._arguments)
         if not path or path[0] in _WITHOUT_SELECTION or mention.parameters & _LOCATIONS:
             return []
+        if f"{PROGRAM} {' '.join(mention.path)} --help" in text:
+            return []  # the text is about how the command is used, as after a mistyped option
         ran = CommandLine.parse(self._arguments[len(path) :], command)
         if mention.path == path and text.startswith(" again", mention.end):
             return ran.words
