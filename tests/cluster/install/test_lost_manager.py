@@ -75,6 +75,9 @@ def test_health_after_an_uninstall(installed):
     assert installed.call("uninstall", "bao-backup")[0] == 0
     health = ask(plane.kubeconfig, "health", "--namespace", TEAM)
     assert (health.code, f"the release {NAMESPACE}/bao-backup was uninstalled" in health.out) == (2, True)
+    restore = ask(plane.kubeconfig, "restore", "--cluster", f"{TEAM}/bao", "--latest", "--yes")
+    assert (restore.code, "install the chart again" in restore.err) == (1, True), restore.err
+    assert plane.request("GET", RESTORES.format(TEAM)).json()["items"] == []
 
     plane.create_service_account("reader", TEAM)
     where = ("--namespace", TEAM)

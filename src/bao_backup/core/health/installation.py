@@ -16,6 +16,8 @@ from bao_backup.core.health.manager import ROLE_REMEDY, SeenLease, lease_finding
 STARTUP_GRACE = timedelta(minutes=2)
 #: The reason of the finding about a manager that the API server denies its work.
 ROLE_MISSING = "RoleMissing"
+#: The reason of the finding about a manager whose Helm release is gone.
+UNINSTALLED = "Uninstalled"
 _EVERYWHERE = "all namespaces"
 
 
@@ -148,11 +150,12 @@ def _manager_absent(
     for cluster in clusters:
         if _manager_runs(seen, cluster, now):
             continue
-        if abandoned := lease_findings(seen.leases, [cluster], now):
-            return abandoned
         if seen.uninstalled:
             message = f"no backup starts: no manager runs, as the release {seen.uninstalled} was uninstalled"
-            return (found(Code.MANAGER_DOWN, now, message, remedy="install the chart again"),)
+            remedy = "install the chart again"
+            return (found(Code.MANAGER_DOWN, now, message, remedy=remedy, reason=UNINSTALLED),)
+        if abandoned := lease_findings(seen.leases, [cluster], now):
+            return abandoned
         deployments = [manager for manager in seen.deployments if manager.manages(cluster.namespace)]
         if deployments and not seen.unlistable and all(_is_down(manager, now) for manager in deployments):
             down = deployments[0]

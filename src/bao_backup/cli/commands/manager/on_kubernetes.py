@@ -37,7 +37,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesUnreachableError,
 )
-from bao_backup.core.health.installation import ROLE_MISSING
+from bao_backup.core.health.installation import ROLE_MISSING, UNINSTALLED
 from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.backup.pending_pods import pending_pods
 from bao_backup.core.run.job_reasons import REASONS
@@ -98,16 +98,18 @@ def events(manager: ManagerSelection, known: CachedCluster, most: int) -> list[E
 
 
 def require_manager(manager: ManagerSelection, cluster: CachedCluster, doing: str) -> None:
-    """Raise if the cluster's manager lacks its Role, and warn of its other findings.
+    """Raise if the cluster's manager is uninstalled or lacks its Role, and warn of its other findings.
 
-    A manager that is down comes back by itself. Without its Role, it would start the work whenever
-    somebody restores that, which may be hours later.
+    A manager that is down comes back by itself. In these two cases the work would start whenever somebody
+    repairs the installation, which may be hours later.
     """
     now = datetime.now(UTC)
     fleet = with_api(manager, lambda api: read_manager_of(api, cluster, now, manager.helm_options))
     for finding in fleet.findings:
         if finding.reason == ROLE_MISSING:
             raise missing_role_error(doing, finding)
+        if finding.reason == UNINSTALLED:
+            raise ConfigurationError(doing, finding.message, hint=f"nothing was changed; {finding.remedy}")
         print_message(f"warning: {finding.code}: {finding.message}; {finding.remedy}")
     if not cluster.read_status().observed_generation:
         for _, doubt in fleet.unchecked:

@@ -34,7 +34,7 @@ from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, NEXT
 from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.resolve.restore_job import restore_problems
-from bao_backup.core.restore.standbys import IF_ANY
+from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
 from bao_backup.core.restore.terms import as_options
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
@@ -197,7 +197,8 @@ def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterat
         yield "even if afterwards only other unseal keys than today's open the cluster"
     cluster = found.document.spec
     if cluster.connection is not None or cluster.replicas > 1:
-        yield f"warning: {IF_ANY}; without an automatic seal, each must then be unsealed"
+        restart = IF_SEVERAL if spec.get("force") else IF_ANY  # another cluster's backup needs force
+        yield f"warning: {restart}; without an automatic seal, each must then be unsealed"
     if spec.get("safetyBackup", True):
         yield "The old data is backed up first."
     else:
