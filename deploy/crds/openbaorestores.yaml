@@ -917,6 +917,9 @@ spec:
                   type: integer
                   format: int64
                   description: Its bytes.
+                snapshotTarget:
+                  type: string
+                  description: Name of the target that supplied it, if the restore searched several.
                 safetyBackupKey:
                   type: string
                   description: 'Key of the safety backup: restore it to undo this restore.'

@@ -146,7 +146,8 @@ def execute_restore(
     source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
     if settings.initialize:
         init_flow = _init_flow(located, source, context, ports)
-        return RestoreOutcome(*execute_init(settings, init_flow, context, agree, hold))
+        outcome = RestoreOutcome(*execute_init(settings, init_flow, context, agree, hold))
+        return outcome._replace(result=located.naming_targets(outcome.result))
     flow = RestoreFlow(
         settings,
         bao=ports.bao(settings.bao),
@@ -183,8 +184,8 @@ def execute_restore(
             warnings=flow.warnings,
             safety_key=flow.safety_key,
         )
-        return RestoreOutcome(replace(result, target=located.safety_target), known)
-    return RestoreOutcome(replace(restored(done), target=located.safety_target), restored=done)
+        return RestoreOutcome(located.naming_targets(result), known)
+    return RestoreOutcome(located.naming_targets(restored(done)), restored=done)
 
 
 def _init_flow(

@@ -15,6 +15,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
+from bao_backup.core.run.outcome import Result
 from bao_backup.flows.catalog.across import NamedTarget, Targets
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.find import LATEST
@@ -40,6 +41,11 @@ class LocatedRestore(NamedTuple):
     warnings: Sequence[str] = ()
     #: The name of the target for the safety backup, if that is not the one that the settings asked for.
     safety_target: str = ""
+
+    def naming_targets(self, result: Result) -> Result:
+        """The result with the targets that supplied the backup and took the safety backup."""
+        source = self.copies.current.target.name if self.copies else ""
+        return replace(result, source_target=source, target=self.safety_target)
 
     def by_key(self) -> RestoreSettings:
         """The settings that name the backup in its target, for work that needs no other copy."""

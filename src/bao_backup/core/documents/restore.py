@@ -202,6 +202,9 @@ class RestoreStatus(Value, frozen=True, kw_only=True):
     ] = None
     snapshot_key: Annotated[str, Meta(description="Key of the object that is restored.")] = ""
     snapshot_size: Annotated[int, Meta(description="Its bytes.")] = 0
+    snapshot_target: Annotated[
+        str, Meta(description="Name of the target that supplied it, if the restore searched several.")
+    ] = ""
     safety_backup_key: Annotated[
         str, Meta(description="Key of the safety backup: restore it to undo this restore.")
     ] = ""

@@ -98,6 +98,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: For a restore: the fallback target that has the safety backup.
     target: str = ""
     failed_targets: tuple[TargetFailure, ...] = ()
+    #: For a restore that searched several targets: the one that supplied the backup.
+    source_target: str = ""
     #: For a restore: the key of the safety backup.
     safety_key: str = ""
     #: For a restore: the standbys that answer with old policies and mounts until they are restarted.

@@ -59,7 +59,7 @@ def test_a_failed_lookup_names_fields_and_keeps_its_warnings(run_job, with_dead_
 def test_the_fallback_that_takes_the_safety_backup_is_named(site, run_job, with_dead_primary):
     """The manager knows only the target that the document asked for."""
     result, _ = run_job(**with_dead_primary)
-    assert (result["outcome"], result["target"]) == ("Succeeded", "far")
+    assert (result["outcome"], result["target"], result["sourceTarget"]) == ("Succeeded", "far", "far")
     assert (site.world.folder / "far" / result["safetyKey"]).is_file()
 
 

@@ -29,6 +29,21 @@ def test_it_names_the_backup_the_safety_backup_and_their_place():
     assert parse_target_url(options["target"]).bucket == cluster.spec.backup.target.bucket
 
 
+@pytest.mark.parametrize(("holder", "former"), [("far", SAFETY), ("", "")])
+def test_it_names_the_target_that_supplied_the_backup(holder, former):
+    """The primary target may be lost. The safety backup is named only if it is in the same target."""
+    world = RestoreWorld()
+    far = {"bucket": "far"}
+    world.configure({"spec.backup.secondaryTargets": [{"name": "far", "fallback": True, "target": far}]})
+    world.ask()
+    world.settle()
+    world.end(reason="NoResult", exit_code=9, key=KEY, safety_key=SAFETY, source_target="far", target=holder)
+    world.settle()
+    options = options_of(world)
+    assert (parse_target_url(options["target"]).bucket, options["former"]) == ("far", former)
+    assert world.status().snapshot_target == "far"
+
+
 @pytest.mark.parametrize("key", ["", "their backups/it's mine.snap"])
 def test_a_run_that_reported_nothing(key):
     """A backup that was made since must not count as the latest one."""

@@ -7,7 +7,6 @@ from datetime import UTC
 
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.restore_targets import safety_target, source_target
-from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
@@ -22,7 +21,9 @@ TO_FIND_OUT = f"; to find out, run in {FIND_OUT_NEEDS}: "
 def find_out_command(observed: ObservedRestore) -> str:
     """The command that compares the server with the backup. Empty if the documents name no target."""
     document, cluster, status = observed.document, observed.cluster_document, observed.status
-    if document is None or cluster is None or (target := source_target(document, cluster)) is None:
+    if document is None or cluster is None:
+        return ""
+    if (target := source_target(document, cluster, status.snapshot_target)) is None:
         return ""
     source = document.spec.source
     if key := status.snapshot_key or source.key:
@@ -31,9 +32,8 @@ def find_out_command(observed: ObservedRestore) -> str:
         moment = min(filter(None, (source.before, status.start_time or observed.created)))
         which = ["--before", moment.astimezone(UTC).isoformat().replace("+00:00", "Z")]
     keys = [key]
-    at_fallback = status.safety_backup_target not in {"", source.target_name or PRIMARY}
     # The command reads both backups from one target.
-    if status.safety_backup_key and not at_fallback and safety_target(document, cluster) == target:
+    if status.safety_backup_key and safety_target(document, cluster, status.safety_backup_target) == target:
         which += ["--former", status.safety_backup_key]
         keys.append(status.safety_backup_key)
     if document.spec.identity_secret or any(map(is_encrypted, keys)):

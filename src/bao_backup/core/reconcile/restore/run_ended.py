@@ -55,6 +55,7 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
         start_time=observed.status.start_time or result.started,
         snapshot_key=result.key or observed.status.snapshot_key,
         snapshot_size=result.size or observed.status.snapshot_size,
+        snapshot_target=result.source_target,
         safety_backup_key=result.safety_key,
         safety_backup_target=safety_target_name(observed, result.target) if result.safety_key else "",
     )
