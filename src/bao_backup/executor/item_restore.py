@@ -22,6 +22,7 @@ from bao_backup.adapters.openbao.recovery.mounts import (
     Lockout,
     Tree,
     has_namespace,
+    supports_namespaces,
     type_at_server,
 )
 from bao_backup.adapters.openbao.recovery.session import Session
@@ -57,6 +58,7 @@ from bao_backup.flows.recovery.many import ManyRestore
 from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.flows.recovery.parallel import pause_of
 from bao_backup.flows.recovery.source import read_item, read_items
+from bao_backup.flows.recovery.unrestored import unrestored_warnings
 from bao_backup.ports.recovery import Destination
 
 
@@ -144,9 +146,11 @@ class ItemRestore:
                 mount, name = locate(source, keyrings, request.namespace, request.path, warn)
             except SecretNotInBackupError:
                 path = f"{request.namespace}{request.path.strip('/')}".removesuffix("/") + "/"
-                if path not in planner.mounts.namespaces:
+                # Only a slash names the root: an empty path may be a variable that is not set.
+                top = "" if path == "/" and request.path else path
+                if top not in planner.mounts.namespaces:
                     raise
-                branch = planner.namespace(path)
+                branch = planner.namespace(top)
             else:
                 if _has_secrets(mount) and not (request.recursive or request.enable):
                     place = place_of(
@@ -236,10 +240,10 @@ class _Planner:
         return self._tree()
 
     def namespace(self, top: str) -> Branch:
-        """All that is in a namespace and in those below it."""
+        """All that is in a namespace and in those below it. The root's path is empty."""
         if not self._request.recursive or self._request.into:
             why = "it names a namespace, which is restored whole and at its own path"
-            raise ConfigurationError(f"restore {top}", why, hint="use --recursive, and no --into")
+            raise ConfigurationError(f"restore {top or '/'}", why, hint="use --recursive, and no --into")
         mounts, skipped = self.mounts, list[str]()
         if self._gaps.unknown or self._gaps.wrapped:
             self.incomplete = f"the backup may have more mounts: {self._gaps.warnings[-1]}"
@@ -248,11 +252,11 @@ class _Planner:
             if related and not path.startswith(tuple(skipped)) and not self._add_namespace(path, top):
                 skipped.append(path)
         for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
-            if mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped)):
-                if not _is_own(mount):
-                    self._add_mount(mount, "", alone=False)
-                elif mount.type == "identity":
-                    self._warn_of_identities(mount)
+            selected = mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped))
+            if selected and not _is_own(mount):
+                self._add_mount(mount, "", alone=False)
+        for warning in unrestored_warnings(self._backup.source, self._backup.unsealed.keyrings, mounts, top):
+            self._backup.warn(warning)
         return self._tree()
 
     def _add_namespace(self, path: str, top: str) -> bool:
@@ -260,6 +264,8 @@ class _Planner:
         item = namespace_item(path, self.mounts.metadata[path])
         if path in self._gaps.closed:
             why, hint = "it is sealed, and its keys were not given", f"give --namespace-keys {path[:-1]}=FILE"
+        elif not supports_namespaces(self._session, item):
+            why, hint = "this server has no namespaces", "restore each of its mounts with --into"
         elif self._namespace_exists(item, above=path != top and top.startswith(path)):
             return True
         elif path in self._backup.unsealed.namespaces:
@@ -346,12 +352,6 @@ class _Planner:
                 read_items(source, keyrings, mount, name, backup.warn, enable=selection.enable), destination
             )
         return Branch([read_item(source, keyrings, mount, name, request.version, place.name)[1]], destination)
-
-    def _warn_of_identities(self, mount: Mount) -> None:
-        stored = OpenEngine(self._backup, mount).names()
-        if any(name.startswith(("packer/", "mfa/")) for name in stored):
-            what = f"the entities, groups and MFA rules of {mount.namespace} are not restored"
-            self._backup.warn(f"warning: {what}: where they are lost, their policies and limits do not apply")
 
     def _add(self, item: Item, destination: Destination) -> None:
         self._items.append([item])

@@ -176,7 +176,7 @@ def test_a_namespace_comes_back_with_all_in_it(site):
 
     done = site.restore("shop/", *WHOLE, *binary)
     assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
-    assert "groups and MFA rules of shop/ are not restored" in done.err
+    assert "not restored in shop/: the groups." in done.err
     assert site.read("sys/namespaces/shop")["custom_metadata"] == {"owner": "ada"}
     assert site.read("shop/sys/policies/acl/default")["policy"] == rules
     assert "empty/" in site.read("shop/eu/sys/mounts")

@@ -28,6 +28,12 @@ def type_at_server(session: Session, mount: Mount) -> str:
     return str(table.get(mount.path.removeprefix(AUTH), {}).get("type", "")).removeprefix("ns_")
 
 
+def supports_namespaces(session: Session, item: Item) -> bool:
+    """False if the server answers as Vault's community edition does for a `namespace_item`."""
+    reply = session.call(f"read {item.name} at {session.address}", "GET", item.name)
+    return not (reply.status == 404 and "enterprise-only" in reply.errors())
+
+
 def has_namespace(session: Session, item: Item) -> bool:
     """Whether the namespace of a `namespace_item` exists. Raises SecretNotWrittenError if it is going."""
     found = session.read(item.name)

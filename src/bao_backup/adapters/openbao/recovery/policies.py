@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
+from functools import cached_property
 
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
+from bao_backup.core.barrier.mounts import POLICIES
 from bao_backup.core.recovery.item import Item, differing
 from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
 from bao_backup.core.recovery.policies import policy_fields
@@ -25,14 +27,34 @@ class PolicyFolder(ServerFolder):
         """Compare the rules, and the options that the server knows."""
         answer = self._session.read(self.path(item.name))
         if answer is None:
-            return Found(Presence.MISSING)
+            return Found(Presence.MISSING, plan_warning=self._lockout_warning(item))
         fields = policy_fields(answer)
         known = item.data if "version" in answer else {"policy": item.data["policy"]}
         changed = ["rules" if name == "policy" else name for name in differing(known, fields)]
         state = {"digest": digest_of(fields), "cas": answer.get("version")}
         if not changed:
             return Found(Presence.SAME, state)
-        return Found(Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server", loss=REPLACED)
+        note = f"other {', '.join(changed)} at the server"
+        if self._folder + item.name == "default":
+            note += "; logins get this policy unless their role opts out"
+        return Found(Presence.DIFFERENT, state, note, loss=REPLACED, plan_warning=self._lockout_warning(item))
+
+    def _lockout_warning(self, item: Item) -> str:
+        if self._folder + item.name not in self._own_policies:
+            return ""
+        return (
+            f"the token of this restore has the policy {self.path(item.name)}, and the backup's rules apply "
+            "to it at once: if they allow less, later writes fail, and you may need another login"
+        )
+
+    @cached_property
+    def _own_policies(self) -> Collection[str]:
+        """The policies of this namespace that the session's token has, as far as it may know them."""
+        namespace = self._engine.removesuffix(POLICIES)
+        token = self._session.read(f"{namespace}auth/token/lookup-self", optional=True) or {}
+        if token.get("namespace_path", "") != namespace:
+            return ()
+        return {*(token.get("policies") or ()), *(token.get("identity_policies") or ())}
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """Servers ask for `update` also for a new policy."""

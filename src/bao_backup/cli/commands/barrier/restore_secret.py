@@ -27,6 +27,8 @@ Examples:
     --unseal-keys - --into secret/app-monday/ --dry-run
   bao-backup secrets restore ./vault.snap transit/ --recursive --enable \\
     --unseal-keys -
+  bao-backup secrets restore ./vault.snap / --recursive --enable \\
+    --unseal-keys - --dry-run
   bao-backup secrets restore --config clusters.yaml latest \\
     sys/policies/acl/app --unseal-keys keys.txt \\
     --to https://bao.example:8200 --token-file token.txt --yes
@@ -115,7 +117,7 @@ def restore_command(  # noqa: PLR0913 - its options
     Roles of SSH engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway
     server, as `browse` starts it. An AppRole gets its role id back. Secret ids and users' passwords are not
     restorable. A key that the server has is never replaced. The path of a namespace restores all that is in
-    it.
+    it, and in the namespaces below it. The path of the root namespace is /.
     """
     from bao_backup.executor.item_restore import ItemRequest, ItemRestore
 

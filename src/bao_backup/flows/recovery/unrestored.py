@@ -1,0 +1,44 @@
+"""Finds what a namespace holds beside its mounts and policies. No restore of items brings that back."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.core.barrier.keyring import Keyrings
+from bao_backup.core.barrier.mounts import MountCollector
+from bao_backup.flows.barrier.areas import AreaReader
+from bao_backup.flows.barrier.compare import engine_folder_of
+from bao_backup.flows.barrier.entries import BEHIND_ALL, read_until
+from bao_backup.flows.catalog.source import SnapshotSource
+
+
+def unrestored_warnings(
+    source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector, top: str
+) -> Iterator[str]:
+    """One warning for each namespace from `top` down that has such things in the backup."""
+    for namespace, titles in sorted(_titles(source, keyrings, mounts).items()):
+        if namespace.startswith(top):
+            yield (
+                f"warning: not restored in {namespace or 'the root namespace'}: {'; '.join(sorted(titles))}. "
+                "Set up again what is lost: until then, its policies and limits do not apply"
+            )
+
+
+def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> dict[str, set[str]]:
+    """By namespace, as `secrets diff` calls them."""
+    reader = AreaReader(keyrings, mounts, Gaps())
+    built_in = {mount.engine_folder: mount for mount in mounts.mounts if mount.is_built_in}
+    for path, value in read_until(source, BEHIND_ALL):
+        reader.take(built_in.get(engine_folder_of(path)), path, value)
+    titles = defaultdict[str, set[str]](set)
+    for area in reader.areas.values():
+        if area.count:
+            titles[area.namespace].add(area.title)
+    for namespace, _ in reader.audit_devices:
+        titles[namespace].add("the audit devices")
+    for mount in mounts.auth_mounts:
+        if mount.type == "token" and mount.lifetimes:
+            titles[mount.namespace].add(f"the tuning of {mount.path}")
+    return titles
