@@ -51,6 +51,8 @@ class Mount(Value, frozen=True, kw_only=True):
     tainted: bool = False
     #: Those of `_LIFETIMES` that it was tuned with, and their nanoseconds.
     lifetimes: tuple[tuple[str, int], ...] = ()
+    #: What aliases, MFA rules and templates know it by. A mount that is enabled again has another.
+    accessor: str = ""
 
     @property
     def is_kv(self) -> bool:
@@ -93,6 +95,7 @@ class _Entry(msgspec.Struct):
     path: str
     type: str
     uuid: str
+    accessor: str = ""
     backend_aware_uuid: str = ""
     options: dict[str, Any] | None = None
     namespace_id: str = ""
@@ -231,6 +234,7 @@ class MountCollector:
             type=entry.type.removeprefix("ns_"),
             version=2 if versioned else 1,
             folder=folder,
+            accessor=entry.accessor,
             external=bool(entry.running_sha256),
             tainted=entry.tainted or self._tainted[prefix],
             lifetimes=tuple(

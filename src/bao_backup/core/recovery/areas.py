@@ -41,7 +41,7 @@ class Area(NamedTuple):
 
 def _entities(text: bytes) -> Iterable[Member]:
     """Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled}."""
-    for entity in _bucket(text):
+    for entity in read_bucket(text):
         aliases = [read_message(alias) for alias in entity.get(1, []) if isinstance(alias, bytes)]
         configured = entity.keys() & {4, 7, 8, 10, 11} or any(12 in alias for alias in aliases)
         # The alias of a local auth method is not in its entity.
@@ -51,7 +51,7 @@ def _entities(text: bytes) -> Iterable[Member]:
 
 def _local_aliases(text: bytes) -> Iterable[Member]:
     """The aliases of local auth methods are stored apart from their entities: {1: aliases}."""
-    for item in _bucket(text):
+    for item in read_bucket(text):
         for alias in (read_message(alias) for alias in item.get(1, []) if isinstance(alias, bytes)):
             yield Member(_alias(alias), from_login=12 not in alias)
 
@@ -63,12 +63,12 @@ def _alias(alias: Fields) -> bytes:
 
 def _groups(text: bytes) -> Iterable[Member]:
     """Group {5: entities, 8: last update, 9: revision, 11: alias, 12: type}. Logins fill external ones."""
-    for group in _bucket(text):
+    for group in read_bucket(text):
         by_login = (5,) if bytes_field(group, 12) == b"external" else ()
         yield Member(_without(group, 8, 9, 11, *by_login) + _alias(read_message(bytes_field(group, 11))))
 
 
-def _bucket(text: bytes) -> list[Fields]:
+def read_bucket(text: bytes) -> list[Fields]:
     """Bucket {2: Item {2: Any {2: the message}}} (`helper/storagepacker`)."""
     items = (item for item in read_message(decompress_snappy(text)).get(2, []) if isinstance(item, bytes))
     return [read_message(bytes_field(read_message(bytes_field(read_message(item), 2)), 2)) for item in items]

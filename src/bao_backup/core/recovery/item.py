@@ -18,6 +18,8 @@ class Stage:
     #: What other items refer to, such as a CA.
     BASIS = 300
     ITEM = 400
+    #: What would hinder the other writes, such as a rate limit.
+    LAST = 900
 
 
 class Item(msgspec.Struct, frozen=True, array_like=True):

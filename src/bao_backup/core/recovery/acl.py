@@ -1,0 +1,104 @@
+"""Tells whether an ACL policy takes anything away from a token (openbao.org/docs/concepts/policies)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
+
+#: A comment, a string, a word or a brace. That is enough for both HCL and JSON.
+_TOKEN = re.compile(r'#[^\n]*|//[^\n]*|/\*.*?\*/|"((?:[^"\\]|\\.)*)"|([\w.-]+)|([{}])', re.DOTALL)
+_TEMPLATE = re.compile(r"\{\{.*?\}\}")
+_WILDCARD = re.compile(r"[+*]|$")
+_CAPABILITIES = frozenset(
+    {"create", "read", "update", "patch", "delete", "list", "scan", "sudo", "subscribe", "recover"}
+)
+#: The old syntax, `policy = "write"`.
+_LEVELS = {
+    "read": {"read", "list"},
+    "write": {"create", "read", "update", "delete", "list"},
+    "sudo": {"create", "read", "update", "delete", "list", "sudo"},
+}
+_LIMITS = frozenset(
+    {
+        "deny",
+        "allowed_parameters",
+        "denied_parameters",
+        "required_parameters",
+        "min_wrapping_ttl",
+        "max_wrapping_ttl",
+        "mfa_methods",
+        "control_group",
+        "pagination_limit",
+        "list_scan_response_keys_filter_path",
+    }
+)
+
+
+class Rule(NamedTuple):
+    """One `path` block of a policy."""
+
+    path: str
+    capabilities: frozenset[str]
+    #: Whether it denies, or limits what it allows.
+    limits: bool
+
+
+def parse_rules(policy: str) -> list[Rule]:
+    """The rules of a policy that a server has accepted."""
+    rules = []
+    blocks: list[tuple[str, list[str]]] = [("", [])]
+    for token in _TOKEN.finditer(policy):
+        string, word, brace = token.groups()
+        words = blocks[-1][1]
+        if brace == "{":
+            blocks.append((words[-1] if words else "", []))
+        elif brace and len(blocks) > 1:
+            label, keys = blocks.pop()[0], {word.lower() for word in words}
+            if keys & {"capabilities", "policy"}:
+                levels = (_LEVELS[level] for level in _LEVELS if "policy" in keys and level in keys)
+                granted = _CAPABILITIES.intersection(keys).union(*levels)
+                rules.append(Rule(label.removeprefix("/"), granted, bool(keys & _LIMITS)))
+        elif string is not None or word:
+            words.append(word or string)
+    return rules
+
+
+def restricting(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
+    """The rules that take away something that `others` may allow.
+
+    Only the most specific path counts in a request, so a narrow grant also hides a wide one.
+    """
+    for rule in rules:
+        kept = rule.capabilities.union(*(other.capabilities for other in others if other.path == rule.path))
+        if rule.limits or any(
+            other.capabilities - kept and _hides(rule.path, other.path) for other in others
+        ):
+            yield rule
+
+
+def _hides(narrow: str, wide: str) -> bool:
+    return _overlap(_pattern(narrow), _pattern(wide)) and _priority(narrow) > _priority(wide)
+
+
+def _priority(path: str) -> tuple[int, bool, int, int]:
+    wildcard = _WILDCARD.search(path)
+    first = wildcard.start() if wildcard and wildcard.group() else 1 << 20
+    return first, not path.endswith("*"), -path.count("+"), len(path)
+
+
+def _pattern(path: str) -> list[str]:
+    return [
+        "+" if _TEMPLATE.search(segment) and "*" not in segment else segment for segment in path.split("/")
+    ]
+
+
+def _overlap(left: list[str], right: list[str]) -> bool:
+    """Whether some request matches both patterns."""
+    for ours, theirs in zip(left, right, strict=False):
+        if ours.endswith("*") or theirs.endswith("*"):
+            short, long = sorted((_TEMPLATE.split(text)[0].rstrip("*+") for text in (ours, theirs)), key=len)
+            return long.startswith(short)
+        if ours != theirs and "+" not in (ours, theirs):
+            return False
+    return len(left) == len(right)
