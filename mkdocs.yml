@@ -70,6 +70,8 @@ nav:
       - Fields of the documents: docs/reference/fields.md
       - Options of a target: docs/reference/options.md
       - What secrets restore brings back: docs/reference/restorable.md
+      - Retention in detail: docs/reference/retention-rules.md
+      - Several targets in detail: docs/reference/several-targets.md
       - Stores: docs/reference/stores.md
       - Kubernetes: docs/reference/kubernetes-reference.md
       - What the author of a document gets: docs/reference/document-authors.md
