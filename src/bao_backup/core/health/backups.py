@@ -13,16 +13,16 @@ from bao_backup.core.health.finding import Code, Finding, found
 from bao_backup.core.health.remedies import backup_named_in
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.holds import CLUSTER_FORKED, INVENTORY_DROPPED
-from bao_backup.core.reconcile.backup.preflight import obstacle_of
-from bao_backup.core.reconcile.backup.run_status import FIRST_RETRY
+from bao_backup.core.reconcile.backup.preflight import is_of_server, obstacle_of
+from bao_backup.core.reconcile.backup.run_status import FIRST_RETRY, RETRY_GRACE
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.expiry import NOTICE, Expiry, warn_from
 from bao_backup.core.text import count_in_words, time_in_words
 
 #: So many failed slots in a row are critical.
 CRITICAL_FAILURES = 3
-#: A slot has so long to succeed by a retry, before anybody is told. The first retry comes after a minute.
-RETRY_GRACE = timedelta(minutes=2)
+#: In place of `RETRY_GRACE`, while a run is under way whose result will replace an outdated verdict.
+RUNNING_GRACE = timedelta(minutes=5)
 
 
 def overdue(status: BackupStatus, deadline: Deadline) -> Finding:
@@ -131,4 +131,6 @@ def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
         since, due, following = finding.since, status.waiting or attempt, status.next_scheduled_backup
         scheduled = due is not None and due.trigger is Trigger.SCHEDULED
         retried = scheduled and following is not None and following > since + FIRST_RETRY
-    return retried and abs(now - since) < RETRY_GRACE
+    outdated = not status.consecutive_failures or is_of_server(finding.reason)
+    running = attempt is not None and attempt.under_way and status.waiting is None
+    return retried and abs(now - since) < (RUNNING_GRACE if running and outdated else RETRY_GRACE)

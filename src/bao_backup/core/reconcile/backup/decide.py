@@ -46,11 +46,14 @@ from bao_backup.core.reconcile.backup.pending_pods import report_pending_pods
 from bao_backup.core.reconcile.backup.preflight import HEALTH_UNKNOWN, describe_problems, preflight
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_ended import settle_runs
+from bao_backup.core.reconcile.backup.run_status import RETRY_GRACE
 from bao_backup.core.reconcile.backup.upkeep import settle_upkeep
 
 #: How soon to try a blocked slot again, when nothing happens before; and how soon to see whether a run
 #: that was started exists.
 REQUEUE_AFTER = timedelta(seconds=60)
+#: The server is probed once more so long before a slot is given up, or people are told that it waits.
+LAST_PROBE = timedelta(seconds=3)
 #: How soon to see that a request was cleared, so that the same value may be requested again.
 AFTER_CLEARING = timedelta(seconds=1)
 #: How soon to see whether a silent gate has ended.
@@ -136,7 +139,18 @@ def _try_to_start(current: Round, due: DueRun) -> datetime | None:
         slot = old.slot  # a request has no time of its own before it is accepted
     current.wait(slot, due.trigger, blocked)
     again = current.now + REQUEUE_AFTER
-    return again if due.give_up_at is None else min(again, due.give_up_at)
+    if due.give_up_at is None:
+        return again
+    probed = current.observed.health is not None and not current.observed.health.ready
+    return min(again, due.give_up_at, *(_last_probes(current, due.give_up_at) if probed else ()))
+
+
+def _last_probes(current: Round, give_up_at: datetime) -> list[datetime]:
+    """When to probe again, so that no verdict on the slot rests on an old answer."""
+    status, ready = current.status, current.status.condition("BackupReady")
+    since = status.last_failure_time if status.consecutive_failures else ready and ready.last_transition_time
+    verdicts = (give_up_at, since + RETRY_GRACE) if since else (give_up_at,)
+    return [verdict - LAST_PROBE for verdict in verdicts if verdict - LAST_PROBE > current.now]
 
 
 def _start(current: Round, due: DueRun) -> None:

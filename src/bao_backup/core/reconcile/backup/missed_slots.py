@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.history import PastSlot, SlotState
-from bao_backup.core.documents.status import ObservedSchedule
+from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.due_run import (
     deadline_of_slot,
@@ -17,6 +17,8 @@ from bao_backup.core.reconcile.backup.due_run import (
     newest_slot,
     schedule_stopped,
 )
+from bao_backup.core.reconcile.backup.observed import ProbeHealth
+from bao_backup.core.reconcile.backup.preflight import is_of_server
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_failure
 from bao_backup.core.schedule.cron import Schedule
@@ -87,7 +89,7 @@ def _miss(current: Round, schedule: Schedule, slot: datetime, reason: str, why: 
     count = schedule.count_between(since, slot, MOST_COUNTED)
     waiting, ready = current.status.waiting, current.status.condition("BackupReady")
     if waiting is not None and (waiting.slot == slot or waiting.trigger is not Trigger.SCHEDULED):
-        reason, why = waiting.reason, waiting.message
+        reason, why = _why_it_waits(current, waiting)
     elif ready is not None and ready.reason == "InvalidDocument":
         reason, why = ready.reason, ready.message
     which = f"the slot {_time(slot)} was missed"
@@ -99,6 +101,19 @@ def _miss(current: Round, schedule: Schedule, slot: datetime, reason: str, why: 
     mark_handled(current, slot)
     current.change(waiting=None)
     current.report("BackupMissed", message, warning=True)
+
+
+def _why_it_waits(current: Round, waiting: WaitingSlot) -> tuple[str, str]:
+    """The reason and the message of a slot that waited. The answer of an earlier probe may be outdated."""
+    health = current.observed.health
+    if not (current.observed.can_probe_health and is_of_server(waiting.reason)):
+        return waiting.reason, waiting.message
+    if health is None:
+        current.act(ProbeHealth())  # this decision is made again, with the answer
+        return waiting.reason, waiting.message
+    if health.ready:
+        return "SlotMissed", f"the server is ready now, but was not at the last probe ({waiting.reason})"
+    return health.reason, health.message
 
 
 def _time(slot: datetime) -> str:

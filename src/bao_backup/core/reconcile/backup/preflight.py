@@ -6,7 +6,9 @@ from collections.abc import Iterable
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, Condition
+from bao_backup.core.errors.base import error_type_of
 from bao_backup.core.errors.configuration import Problem
+from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
 from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 
@@ -44,6 +46,11 @@ def obstacle_of(status: BackupStatus) -> Condition | None:
     if ready is None or ready.status != "False" or status.consecutive_failures:
         return None
     return None if ready.reason in ROUTINE or ready.reason in _OF_THE_DOCUMENT else ready
+
+
+def is_of_server(reason: str) -> bool:
+    """Whether the reason says that no leader was found. No watch tells a manager when that changes."""
+    return issubclass(error_type_of(reason), LeaderError)
 
 
 def _configured(observed: Observed, trigger: Trigger) -> Blocked | None:

@@ -22,6 +22,8 @@ from bao_backup.core.text import count_in_words, duration_in_words, size_in_word
 
 FIRST_RETRY = timedelta(minutes=1)
 LONGEST_RETRY = timedelta(minutes=15)
+#: A slot has so long to succeed by a retry, before anybody is told. The first retry comes after a minute.
+RETRY_GRACE = timedelta(minutes=2)
 #: The OpenBao operator's limit for `latestSnapshot.size`.
 LARGEST_SNAPSHOT = 8 * 2**30
 #: The status keeps so many warnings of one run, with so many characters each.

@@ -1,0 +1,40 @@
+"""No slot fails for an old answer of the server."""
+
+import pytest
+from tests.core.reconcile.backup.world import READY, SECOND, World, at
+
+from bao_backup.core.reconcile.backup.observed import Health
+
+SEALED = Health(ready=False, reason="NoLeader", message="it is sealed")
+
+
+def waiting():
+    """A world whose slot at 01:00 waits for a sealed server, until 01:01:30 at most."""
+    world = World(startingDeadlineSeconds=90)
+    world.health = SEALED
+    world.until(at("01:01:10"))
+    return world
+
+
+def test_a_slot_starts_if_the_server_is_unsealed_after_the_last_regular_probe():
+    """Nothing but the manager's own wake-up notices it."""
+    world = waiting()
+    world.health, world.now = READY, world.wake
+    world.until(at("01:01:31"))
+    assert ([run.slot for run in world.started], world.status.consecutive_failures) == ([at("01:00")], 0)
+
+
+@pytest.mark.parametrize(
+    ("health", "reason", "words"),
+    [
+        (READY, "SlotMissed", "the server is ready now"),
+        (SEALED, "NoLeader", "it is sealed"),
+        (Health(ready=False, reason="ServerUntrusted", message="a new CA"), "ServerUntrusted", "a new CA"),
+    ],
+)
+def test_a_manager_that_wakes_late_asks_again(health, reason, words):
+    """The slot is missed, for what is true now."""
+    world = waiting()
+    world.health, world.now = health, world.now + 60 * SECOND
+    world.settle()
+    assert (world.status.last_failure_reason, words in world.status.last_failure_message) == (reason, True)
