@@ -75,7 +75,10 @@ class BucketNotFoundError(StorageError):
     """The bucket, container or folder does not exist."""
 
     reason = "BucketNotFound"
-    default_hint = "create it, or correct its name; bao-backup never creates buckets"
+    default_hint = (
+        "if it held backups, check first that its disk is mounted and its name is right: a new one would be"
+        " empty; otherwise create it, since bao-backup never does"
+    )
 
 
 class CopiesMissingError(StorageError):

@@ -125,7 +125,7 @@ class Disk:
             raise storage_errors.BucketNotFoundError(
                 f"open {self.location}",
                 "there is no such folder",
-                hint="create it, mount its disk, or correct the path",
+                hint="check that its disk is mounted, and the path; create it only if it never held backups",
             ) from None
         if self._require_mount and not _is_mounted(folder):
             os.close(folder)
