@@ -15,18 +15,16 @@ from bao_backup.adapters.kubernetes.runtime.staleness import StalenessCheck
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesError
-from bao_backup.core.health.finding import Code, Finding, found
+from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.manager import listing_findings
-from bao_backup.core.health.warnings import restore_warning
-from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, in_brief
-from bao_backup.core.reconcile.restore.warnings import RUN_WARNING
+from bao_backup.core.health.restores import SIGNS, findings_of_restore
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.health import KnownCluster
 from bao_backup.ports import Clock
 
 #: The same `Ready` is written again only after this time: another operator may remove it at each write.
 REWRITE_AFTER = timedelta(minutes=1)
-#: So long after a restore, a receiver that has not heard of its warnings or stale standbys is still told.
+#: So long after a restore, a receiver that has not heard of its findings is still told.
 TELL_FOR = timedelta(days=3)
 
 
@@ -76,18 +74,12 @@ class KubernetesClusters:
         return (*self._listing_findings(), *self._runtime.refusals.findings(), *self._staleness.findings)
 
     def restore_findings(self, now: datetime) -> Iterator[tuple[str, Finding]]:
-        """What recent restores warned of or left to do, each with its cluster. Any thread may ask."""
+        """What to tell of recent restores, each with its cluster. Any thread may ask."""
         for cached in self._runtime.cache.all_restores():
-            if not any(condition.encode() in cached.status for condition in (RESTART_REQUIRED, RUN_WARNING)):
-                continue
-            status = cached.read_status()
-            findings = [restore_warning(cached.name, status)]
-            if restart := status.condition(RESTART_REQUIRED):
-                since = restart.last_transition_time
-                findings.append(found(Code.STALE_STANDBYS, since, in_brief(restart), subject=cached.name))
-            for finding in findings:
-                if finding is not None and now - finding.since < TELL_FOR:
-                    yield f"{cached.namespace}/{cached.cluster}", finding
+            if any(sign.encode() in cached.status for sign in SIGNS):
+                for finding in findings_of_restore(cached.namespace, cached.name, cached.read_status()):
+                    if now - finding.since < TELL_FOR:
+                        yield f"{cached.namespace}/{cached.cluster}", finding
 
     def note_unlisted(self, errors: Sequence[KubernetesError]) -> None:
         """Note the errors of the last listing, if any."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import pytest
 from tests.cluster.operator.site import JOBS, Site
@@ -57,22 +59,29 @@ def test_a_restore_goes_its_way(site: Site) -> None:
     assert told_at_restore(site, "back")[-2:] == ["RestoreStarted", "RestoreCompleted"]
 
 
-def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) -> None:
-    """The restore is completed all the same."""
-    stale = StaleStandbys(nodes=(Standby(name="bao-1", raft_address="bao-1.bao.here.svc:8201"),))
-    site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
-    site.add()
-    ask_for_restore(site, "back")
+@contextmanager
+def telling(site: Site) -> Iterator[Hook]:
+    """Run an operator with a receiver."""
     site.plane.create(f"/api/v1/namespaces/{site.namespace}/configmaps", {"metadata": {"name": "told"}})
     site.bind(site.namespace, {("", "configmaps", "get"), ("", "configmaps", "patch")}, ["told"])
     with Hook() as hook:
         options = [f"--notify={hook.address}", "--notify-config-map=told"]
         operator = site.operator("telling", lease=True, options=options)
         operator.start()
+        yield hook
+        operator.stop()
+
+
+def test_stale_standbys_are_told_in_status_event_and_notification(site: Site) -> None:
+    """The restore is completed all the same."""
+    stale = StaleStandbys(nodes=(Standby(name="bao-1", raft_address="bao-1.bao.here.svc:8201"),))
+    site.node.decide(site.namespace, "bao", pod_fates.Succeeds(stale_standbys=stale))
+    site.add()
+    ask_for_restore(site, "back")
+    with telling(site) as hook:
         status = until_phase(site, "back", "Completed")
         until_recorded(site, "back")
         site.until("the notification", hook.told)
-        operator.stop()
     (restart,) = [each for each in status["conditions"] if each["type"] == "RestartRequired"]
     assert "kubectl -n here delete pod bao-1" in restart["message"]
     assert told_at_restore(site, "back")[-2:] == ["RestoreCompleted", "StaleStandbys"]
@@ -224,11 +233,13 @@ def test_a_run_that_ends_without_a_word(site: Site) -> None:
     site.node.decide(site.namespace, "bao", pod_fates.SaysNothing())
     site.add()
     ask_for_restore(site, "back")
-    with site.managed():
+    with telling(site) as hook:
         status = until_phase(site, "back", "Failed")
         until_unlocked(site)
+        site.until("the notification", hook.told)
     (complete,) = [each for each in status["conditions"] if each["type"] == "RestoreComplete"]
     assert (complete["status"], complete["reason"]) == ("Unknown", "RestoreUnknown")
+    assert hook.told() == [("firing", "RestoreFailed", f"{site.namespace}/bao")]
     assert len(restore_jobs(site)) == 1
 
 

@@ -68,6 +68,8 @@ class Code(StrEnum):
     STATE_LOST = "StateLost"
     RECEIVER_FAILING = "ReceiverFailing"
     RECEIVER_UNKNOWN = "ReceiverUnknown"
+    RESTORE_FAILED = "RestoreFailed"
+    RESTORE_UNFINISHED = "RestoreUnfinished"
     STALE_STANDBYS = "StaleStandbys"
     RUN_WARNING = "RunWarning"
 
@@ -100,7 +102,11 @@ CODES = {
         _WARNING, "repair the primary target, then run bao-backup trigger"
     ),
     Code.CREDENTIAL_EXPIRING: CodeFacts(_EITHER, "replace the credential, then run bao-backup trigger"),
-    Code.BACKUPS_MISSING: CodeFacts(_WARNING, "check the bucket's lifecycle rules, and who may delete"),
+    Code.BACKUPS_MISSING: CodeFacts(
+        _WARNING,
+        "check that the target's disk is mounted, then its lifecycle rules and who may delete;"
+        " if you meant it, this ends in a week",
+    ),
     Code.CLUSTER_FORKED: CodeFacts(_WARNING, FORK_ADVICE),
     Code.INVENTORY_DROPPED: CodeFacts(_WARNING, "see the loss with bao-backup diff; restore, or accept it"),
     Code.ENCRYPTION_STOPPED: CodeFacts(
@@ -124,11 +130,13 @@ CODES = {
     Code.STATE_LOST: CodeFacts(_WARNING, "find out what deletes files in the state directory"),
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "name a receiver that the manager has, or add it there"),
+    Code.RESTORE_FAILED: CodeFacts(_EITHER, "read the restore's status before you restore again"),
+    Code.RESTORE_UNFINISHED: CodeFacts(_CRITICAL, "take the next step that the restore's status names"),
     Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart them now, one at a time; do not restore again"),
     Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
 #: Nothing shows a manager when these end. So they are only told, once, and count in no health.
-TOLD_ONCE = frozenset({Code.STALE_STANDBYS, Code.RUN_WARNING})
+TOLD_ONCE = frozenset({Code.RESTORE_FAILED, Code.RESTORE_UNFINISHED, Code.STALE_STANDBYS, Code.RUN_WARNING})
 #: The findings of work that reads stored backups.
 _OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}

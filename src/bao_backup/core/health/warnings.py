@@ -7,10 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from zlib import crc32
 
-from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.health.finding import Code, Finding, found
-from bao_backup.core.reconcile.restore.warnings import warnings_of
-from bao_backup.core.run.outcome import NOT_CHECKED
 
 #: Counts with their plurals, keys and times change from run to run, and make a warning no news.
 _VARYING = re.compile(r"\S*\d\S*|s\b")
@@ -22,11 +19,3 @@ def run_warning(work: str, at: datetime, warnings: Sequence[str]) -> Finding:
     return found(
         Code.RUN_WARNING, at, f"the {work} warns: {'; '.join(warnings)}", subject=work, causes=causes
     )
-
-
-def restore_warning(name: str, status: RestoreStatus) -> Finding | None:
-    """The finding about the warnings of the OpenBaoRestore of this name. None: there is nothing to tell."""
-    warnings = [warning for warning in warnings_of(status) if not warning.startswith(NOT_CHECKED)]
-    if not warnings or status.completion_time is None:
-        return None
-    return run_warning(f"restore {name}", status.completion_time, warnings)

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
-from bao_backup.core.health.warnings import restore_warning
+from bao_backup.core.health.restores import findings_of_restore
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.run.outcome import NOT_CHECKED
 from bao_backup.core.run.result import decode_result, encode_result
@@ -29,14 +29,17 @@ def test_each_warning_reaches_status_events_and_receivers(reason):
     assert warnings_of(status) == [lacks, "use spec.force: true", unchecked]
     assert "the condition RunWarning" in status.message
     assert world.told().count("RunWarning") == 3
-    told = restore_warning("back", status)
+    *_, told = findings_of_restore("default", "back", status)
     assert told.message == f"the restore back warns: {lacks}; use spec.force: true"
 
 
 def test_without_warnings_nothing_is_told():
     """No condition, no event."""
     world = ended()
-    assert (restore_warning("back", world.status()), "RunWarning" in world.told()) == (None, False)
+    assert ([*findings_of_restore("default", "back", world.status())], "RunWarning" in world.told()) == (
+        [],
+        False,
+    )
 
 
 def test_warnings_beyond_the_termination_message_lead_to_the_log():
