@@ -13,6 +13,7 @@ from kubernetes_asyncio.client import Configuration
 from kubernetes_asyncio.config import ConfigException
 from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
 
+from bao_backup.adapters.kubernetes.api.login_program import run_login_program
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
 from bao_backup.file_names import may_be_secret, shown_name
@@ -81,14 +82,16 @@ class Kubeconfig:
             if contents[user_file] != saved[user_file] and user_file not in self._piped:
                 Path(user_file).write_text(yaml.safe_dump(contents[user_file]), encoding="utf-8")
 
+        login = Login(self)
+        login.namespace, login.impersonation = str(context.get("namespace") or ""), _impersonation(user)
+        if program := user.pop("exec", None):
+            login.by_program = True
+            user |= await run_login_program(program)
         parts = {
             "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
             "clusters": [ConfigNode(cluster_file, {"name": "it", "cluster": cluster}, cluster_file)],
             "users": [ConfigNode(user_file, {"name": "it", "user": user}, user_file)],
         }
-        login = Login(self)
-        login.namespace, login.impersonation = str(context.get("namespace") or ""), _impersonation(user)
-        login.by_program = "exec" in user
         await KubeConfigLoader(parts, "it", config_base_path=None, config_persister=save).load_and_set(login)
         return login
 

@@ -1,0 +1,87 @@
+"""A kubeconfig's login program is run as kubectl runs it. See also `tests/cluster/commands`."""
+
+import asyncio
+import json
+import os
+import pty
+import subprocess
+import sys
+
+import pytest
+from kubernetes_asyncio.config import ConfigException
+from tests.harness.process import SLOWER
+
+from bao_backup.adapters.kubernetes.api.login_program import run_login_program
+
+VERSION = "client.authentication.k8s.io/v1"
+SECRET = "a-secret-token"
+
+
+def program(script, **more):
+    """The `exec` section that runs this shell script."""
+    return {"apiVersion": VERSION, "command": "sh", "args": ["-c", script], **more}
+
+
+def credential(status, version=VERSION):
+    """What a program prints."""
+    return json.dumps({"apiVersion": version, "kind": "ExecCredential", "status": status})
+
+
+def test_a_prompt_is_shown_before_the_program_waits():
+    """The answer is typed only after the prompt was seen at the terminal."""
+    answer = credential({"token": "%s"})
+    asking = program(f"echo \"$PROMPT $KUBERNETES_EXEC_INFO\" >&2; read code; printf '{answer}' $code")
+    asking["env"] = [{"name": "PROMPT", "value": "Enter the code"}]
+    code = (
+        "import asyncio; from bao_backup.adapters.kubernetes.api.login_program import run_login_program;"
+        f"print(asyncio.run(asyncio.wait_for(run_login_program({asking!r}), {60 * SLOWER}))['token'])"
+    )
+    ours, theirs = pty.openpty()
+    with (
+        open(ours, "r+b", buffering=0) as terminal,
+        subprocess.Popen(
+            [sys.executable, "-c", code], stdin=theirs, stderr=theirs, stdout=subprocess.PIPE
+        ) as process,
+    ):
+        os.close(theirs)
+        prompt = terminal.readline().decode()
+        terminal.write(b"1234\n")
+        assert process.stdout.read() == b"1234\n"
+    assert prompt.startswith("Enter the code")
+    assert '"interactive": true' in prompt
+
+
+@pytest.mark.parametrize(
+    ("section", "why"),
+    [
+        (program("exit 3"), "sh exited with 3"),
+        (program(f"echo {SECRET}"), "printed no ExecCredential"),
+        (program(f"echo '{credential({'token': SECRET}, 'v0')}'"), "another apiVersion"),
+        (program(f"echo '{credential({'clientKeyData': SECRET})}'"), "neither a token nor"),
+        (program(f"echo '{credential({})}'"), "neither a token nor"),
+        (program("true", interactiveMode="Always"), "needs a terminal"),
+        ({"command": "true"}, "has no apiVersion"),
+    ],
+)
+def test_a_failure_is_named_without_the_output(section, why):
+    """The output may be a token."""
+    with pytest.raises(ConfigException, match=why) as raised:
+        asyncio.run(run_login_program(section))
+    assert SECRET not in str(raised.value)
+
+
+def test_a_program_ends_with_the_wait_for_it(tmp_path):
+    """A manager gives up a renewal after a while, and must not collect programs that hang."""
+    file = tmp_path / "pid"
+
+    async def give_up():
+        running = asyncio.create_task(run_login_program(program(f"echo $$ > {file}; exec sleep 600")))
+        while not (file.exists() and file.read_text()):
+            assert not running.done()
+            await asyncio.sleep(0.01)
+        running.cancel()
+        await asyncio.gather(running, return_exceptions=True)
+
+    asyncio.run(give_up())
+    with pytest.raises(ProcessLookupError):
+        os.kill(int(file.read_text()), 0)
