@@ -6,10 +6,11 @@ import html
 import re
 import shlex
 import subprocess
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from demo.fleet import cluster, clusters, showing
+from msgspec.structs import replace
 from tests.harness import client
 from tests.managers.conftest import server, site  # noqa: F401 - fixtures
 from tests.managers.serving import ask, command, serving
@@ -199,3 +200,21 @@ def test_each_target_has_a_row(site):  # noqa: F811 - the fixture
     assert (fallback[:5], "no findings" in fallback, "<time" in fallback) == ("spare", True, True)
     assert lines[1].split() == ["default/bao", "primary", "-", "-", "-", "PrimaryTargetFailing"]
     assert lines[2].split()[1] == "spare" != lines[2].split()[2] != "-"
+
+
+def test_checks_that_the_manager_did_not_start_are_shown() -> None:
+    """The status knows them from the store, without any schedule for scrubs or drills."""
+    known = cluster("a/b")
+    status = replace(
+        known.status,
+        scrub=None,
+        restore_test=None,
+        last_verified_time=NOW - timedelta(days=3),
+        last_drill_time=NOW - timedelta(days=5),
+    )
+    with showing([known._replace(status=status)]) as (url, _):
+        for page in (get(url), get(f"{url}cluster?namespace=a&name=b")):
+            assert "none known" not in page
+            assert "recovered in" not in page
+            for time in (status.last_verified_time, status.last_drill_time):
+                assert f"{time:%Y-%m-%d}" in page

@@ -13,6 +13,7 @@ from bao_backup.core.documents.history import read_history
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
+from bao_backup.core.health.objectives import last_drill, last_verification
 from bao_backup.core.health.remedies import cause_of
 from bao_backup.core.health.state import state_of, targets_of
 from bao_backup.core.schedule.duration import parse_duration
@@ -122,6 +123,10 @@ class _Shown(NamedTuple):
     state: str
     #: How much of the time until the next backup is overdue has passed, in percent.
     used: float
+    #: The last verification and drill that passed, scheduled or not.
+    verified: datetime | None
+    drilled: datetime | None
+    #: How long that drill took to recover, if the manager ran it.
     recovery: str
     #: Why a due backup does not start. Empty if none waits.
     waits_for: str
@@ -129,8 +134,10 @@ class _Shown(NamedTuple):
     @classmethod
     def of(cls, cluster: ClusterHealth, fleet: Fleet) -> _Shown:
         deadline, waiting, recovery = cluster.deadline, cluster.status.waiting, ""
-        with suppress(ConfigurationError):  # no drill has measured it
-            recovery = duration_in_words(parse_duration(cluster.status.last_recovery_duration))
+        drilled, scheduled = last_drill(cluster.status), cluster.status.restore_test
+        if scheduled is not None and scheduled.last_success_time == drilled:
+            with suppress(ConfigurationError):  # no drill has measured it
+                recovery = duration_in_words(parse_duration(cluster.status.last_recovery_duration))
         return cls(
             cluster,
             name=cluster.place,
@@ -138,6 +145,8 @@ class _Shown(NamedTuple):
             + urlencode({"namespace": cluster.namespace, "name": cluster.name}, errors="replace"),
             state=_state_of(cluster, fleet),
             used=share(deadline.start, fleet.at, deadline.end) if deadline else 0,
+            verified=last_verification(cluster.status),
+            drilled=drilled,
             recovery=recovery,
             waits_for=_WAITS.get(waiting.reason) or cause_of(waiting.reason) or waiting.message
             if waiting

@@ -58,14 +58,11 @@ def judge_objectives(
     ages = (wanted.objectives if isinstance(wanted, BackupSpec) else None) or Objectives()
     max_age = wanted if isinstance(wanted, timedelta) else _limit(ages.max_age)
     scrub, drill = done.scrub or UpkeepStatus(), done.restore_test or UpkeepStatus()
-    # The status of an earlier release has only the end of the last scrub. It counts until the next one.
-    verified = done.last_verified_time or scrub.last_success_time
-    drilled = max(filter(None, (done.last_drill_time, drill.last_success_time)), default=None)
     judged = {}
     for subject, limit, last, scheduled in (
         (Subject.BACKUP, max_age, done.last_backup_time, None),
-        (Subject.VERIFICATION, _limit(ages.max_verify_age), verified, scrub.schedule),
-        (Subject.DRILL, _limit(ages.max_drill_age), drilled, drill.schedule),
+        (Subject.VERIFICATION, _limit(ages.max_verify_age), last_verification(done), scrub.schedule),
+        (Subject.DRILL, _limit(ages.max_drill_age), last_drill(done), drill.schedule),
     ):
         start = last or (scheduled.since if scheduled else begun)
         if limit is not None:
@@ -74,6 +71,18 @@ def judge_objectives(
         deadline = backup_deadline(schedule, done, begun)
         judged[Subject.BACKUP] = Objective(done.last_backup_time, deadline, by_schedule=True)
     return judged
+
+
+def last_verification(status: BackupStatus) -> datetime | None:
+    """When a stored backup last passed a verification, whoever started it."""
+    # The status of an earlier release has only the end of the last scrub. It counts until the next one.
+    return status.last_verified_time or (status.scrub.last_success_time if status.scrub else None)
+
+
+def last_drill(status: BackupStatus) -> datetime | None:
+    """When a stored backup last passed a drill, whoever started it."""
+    scheduled = status.restore_test.last_success_time if status.restore_test else None
+    return max(filter(None, (status.last_drill_time, scheduled)), default=None)
 
 
 def _limit(age: str) -> timedelta | None:
