@@ -6,6 +6,7 @@ import errno
 import os
 import re
 import shutil
+import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -205,3 +206,50 @@ def test_a_folder_that_root_shares_with_the_users_group(theirs, mode, named):
     finally:
         os.setgroups(groups)
     assert (f"as root, run chown -R {USER} {theirs / 'default'}" in raised.value.why) == named
+
+
+def readable_by_service(file: Path) -> bool:
+    """Judged by a process of the user, in its group alone."""
+    reading = subprocess.run(
+        ["cat", file], user=USER, group=GROUP, extra_groups=[], capture_output=True, check=False
+    )
+    return reading.returncode == 0
+
+
+@as_root
+@pytest.mark.parametrize(
+    ("owner", "mode", "shared"),
+    [(USER, 0o700, True), (0, 0o750, True), (0, 0o755, False)],
+    ids=["the user's folder", "as the package makes it", "open to everybody"],
+)
+def test_the_service_can_read_what_init_writes(command, world, server, theirs, owner, mode, shared):  # noqa: F811
+    """A group gets no token merely because a public folder has that group."""
+    os.chown(theirs, owner, GROUP)
+    theirs.chmod(mode)
+    document, token = theirs / "clusters.yaml", theirs / "secrets" / "openbao-token" / "token"
+    options = ("--address", server.address, "--token-file", str(world.folder / "secrets/token/token"))
+    written = command("init", "--file", str(document), *options, "--target", str(world.target), config=None)
+    assert written.code == 0, written.err
+    assert written.err.splitlines()[-1].split() == ["export", f"BAO_BACKUP_CONFIG={document}"]
+    assert (readable_by_service(document), readable_by_service(token)) == (True, shared)
+    assert token.stat().st_mode & 0o027 == 0
+    assert "cannot read" not in command("check", config=document).err
+
+
+@as_root
+@pytest.mark.parametrize(("owner", "mode"), [(USER, 0o700), (0, 0o750)])
+def test_roots_check_names_a_secret_that_the_service_cannot_read(command, world, server, theirs, owner, mode):  # noqa: F811
+    """The printed command repairs it."""
+    assert server.address
+    os.chown(theirs, owner, GROUP)
+    theirs.chmod(mode)
+    document = Path(shutil.copy(world.config, theirs))
+    token = shutil.copytree(world.folder / "secrets", theirs / "secrets") / "token" / "token"
+    token.chmod(0o600)
+    (warning,) = (
+        line for line in command("check", config=document).err.splitlines() if "cannot read" in line
+    )
+    assert (str(token) in warning, readable_by_service(token)) == (True, False)
+    subprocess.run(["sh", "-c", warning.partition("as root, run ")[2]], check=True)
+    assert readable_by_service(token)
+    assert "cannot read" not in command("check", config=document).err

@@ -7,6 +7,7 @@ in the folder, so root follows a link there only to something that the user owns
 from __future__ import annotations
 
 import errno
+import grp
 import os
 import pwd
 import shlex
@@ -15,6 +16,7 @@ import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NamedTuple
 
 #: Opens a folder to pass through it, which needs no permission to read it on Linux.
 _PASS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_CLOEXEC
@@ -118,6 +120,67 @@ def check_link(file: Path) -> None:
                 raise _planted(file.name)
 
 
+class Reader(NamedTuple):
+    """The user or the group that a folder is meant for."""
+
+    #: None: the folder is root's, and only its group may enter it.
+    uid: int | None
+    gid: int
+
+    @property
+    def name(self) -> str:
+        """The reader, for messages."""
+        return f"the group {_group(self.gid)}" if self.uid is None else f"the user {_user(self.uid)}"
+
+    def can_read(self, path: Path) -> bool:
+        """Whether the mode lets it read this file, or list and enter this folder."""
+        found = path.stat()
+        needed = stat.S_IROTH | (stat.S_IXOTH if stat.S_ISDIR(found.st_mode) else 0)
+        shift = 6 if found.st_uid == self.uid else 3 if found.st_gid == self.gid else 0
+        return (found.st_mode >> shift) & needed == needed
+
+    def repair_command(self, path: Path) -> str:
+        """The command that gives it access to the path, and to all below it."""
+        if self.uid is not None:
+            return _chown(_user(self.uid), path)
+        quoted = shlex.quote(str(path))
+        return f"chgrp -R {shlex.quote(_group(self.gid))} {quoted} && chmod -R g+rX {quoted}"
+
+
+def reader_of(folder: int | Path) -> Reader | None:
+    """Who must be able to read what root puts into this folder. None if this process is not root.
+
+    That is its owner, or its group if root shares the folder with that group alone, as the package does.
+    """
+    if os.geteuid() != 0:
+        return None
+    found = os.stat(folder)
+    if found.st_uid != 0:
+        return Reader(found.st_uid, found.st_gid)
+    access = found.st_mode & (stat.S_IRGRP | stat.S_IXGRP | stat.S_IRWXO)
+    return Reader(None, found.st_gid) if found.st_gid and access == stat.S_IRGRP | stat.S_IXGRP else None
+
+
+def find_unreadable(top: Path) -> tuple[Path, Reader] | None:
+    """The first file or folder in `top` that is closed to whom its surroundings are meant for."""
+    if os.geteuid() != 0 or not top.exists():
+        return None
+    reader = (reader_of(top) if top.is_dir() else None) or reader_of(top.absolute().parent)
+    if reader is None:
+        return None
+    below = (path for path in sorted(top.rglob("*")) if path.exists() and not path.name.startswith("."))
+    return next(((path, reader) for path in (top, *below) if not reader.can_read(path)), None)
+
+
+def share_with_group(created: int, folder: int) -> None:
+    """Let the group read a new file or folder, if root shares the folder above it with that group alone."""
+    reader = reader_of(folder)
+    if reader is not None and reader.uid is None:
+        mode = os.fstat(created).st_mode
+        os.fchown(created, -1, reader.gid)
+        os.fchmod(created, stat.S_IMODE(mode) | stat.S_IRGRP | (stat.S_IXGRP if stat.S_ISDIR(mode) else 0))
+
+
 def why_of(error: OSError, *paths: Path) -> str:
     """The system's words for an error. If another user's file on one of the paths denied it, the repair."""
     why = (error.strerror or "failed").lower()
@@ -184,6 +247,13 @@ def _user(uid: int) -> str:
         return pwd.getpwuid(uid).pw_name
     except KeyError:
         return str(uid)
+
+
+def _group(gid: int) -> str:
+    try:
+        return grp.getgrgid(gid).gr_name
+    except KeyError:
+        return str(gid)
 
 
 def _chown(user: str, path: str | Path) -> str:

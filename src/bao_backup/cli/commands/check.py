@@ -20,12 +20,13 @@ from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.server import ServerOptions, server_options
 from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.check.report import CheckReport, LineState
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.environment import VARIABLE
 from bao_backup.core.values import Value
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import CHECK
+from bao_backup.ownership import find_unreadable
 from bao_backup.terminal.output import (
     output_option,
     print_json,
@@ -138,6 +139,7 @@ def check_command(
     _show(report, output)
     if error is not None:
         raise error
+    _warn_of_unreadable_files(source)
     _warn_of_silence(source, notify, quiet=quiet)
     if not quiet:
         _sum_up(report)
@@ -165,6 +167,18 @@ def _sum_up(report: CheckReport) -> None:
     print_message(", ".join(f"{counts[state]} {named.get(state, state.lower())}" for state in shown))
     for line in report.failed[:1]:
         print_message(f"next, for {line.name}: {line.remedy}")
+
+
+def _warn_of_unreadable_files(source: ClusterSelection) -> None:
+    """Root can read everything, so its check says nothing about the service that will run the backups."""
+    if source.config is None or not (source.config.is_file() or source.config.is_dir()):
+        return
+    for top in (source.config, Path(secrets_beside(source.config, source.secrets))):
+        if found := find_unreadable(top):
+            path, reader = found
+            repair = reader.repair_command(top)
+            print_message(one_line(f"warning: {reader.name} cannot read {path}; as root, run {repair}"))
+            return
 
 
 def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: bool) -> None:

@@ -46,7 +46,8 @@ Examples:
   bao-backup init
   BAO_ADDR=https://vault-0:8200 BAO_TOKEN=... bao-backup init \\
     --target s3://backups/team-a --non-interactive
-Tokens and keys go into files below `secrets`, which only you can read.
+Tokens and keys go into files below `secrets`, which only you can read. What
+root writes into a service's folder, the service can read, too.
 Without questions, `--login approle` reads the files role_id and secret_id in
 secrets/openbao-approle; userpass and ldap read username and password.
 """
@@ -200,3 +201,5 @@ def _print_next_steps(document: OpenBaoCluster, file: Path) -> None:
     print_message(f"      bao-backup check {config}    # tries everything, and stores no backup")
     print_message(f"      bao-backup backup {config}   # the first backup")
     print_message(f"      bao-backup serve {config}    # from now on, by the schedule")
+    print_message("to leave out --config in this shell:")
+    print_message(f"      export BAO_BACKUP_CONFIG={shlex.quote(str(file.absolute()))}")

@@ -8,10 +8,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.ownership import make_folder, open_file, opened_folder, share_with_group
 
 #: The mode of new folders: they may hold Secrets.
 _FOLDER = 0o700
-#: Only the owner may read a Secret.
+#: Only the owner may read a Secret, and the service's group in a folder that root shares with it.
 SECRET = 0o600
 
 
@@ -51,14 +52,24 @@ class NewFiles:
     def _write(self, file: Path, text: str, mode: int) -> None:
         try:
             for folder in reversed([each for each in file.parents if not each.exists()]):
-                folder.mkdir(mode=_FOLDER)
-                self._made.append(folder)
-            descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+                self._make_folder(folder)
+            descriptor = open_file(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
             self._made.append(file)
-            with open(descriptor, "w", encoding="utf-8") as out:
+            with open(descriptor, "w", encoding="utf-8") as out, opened_folder(file.parent) as parent:
+                share_with_group(descriptor, parent)
                 out.write(text)
         except OSError as error:
             raise _failed(f"write {file}", error) from error
+
+    def _make_folder(self, folder: Path) -> None:
+        with opened_folder(folder.parent) as parent:
+            make_folder(parent, folder.name, _FOLDER, folder.parent)
+            self._made.append(folder)
+            created = os.open(folder.name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+            try:
+                share_with_group(created, parent)
+            finally:
+                os.close(created)
 
     def _remove(self) -> None:
         for made in reversed(self._made):
