@@ -13,16 +13,19 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.recovery.destinations import Engine, find_engine
-from bao_backup.adapters.openbao.recovery.folder import Folders
+from bao_backup.adapters.openbao.recovery.destinations import Engine, find_engine, find_namespace
+from bao_backup.adapters.openbao.recovery.folder import OUTSIDE, Folders
 from bao_backup.adapters.openbao.recovery.kind import Kind, Part
+from bao_backup.adapters.openbao.recovery.kinds.settings import setting_of
 from bao_backup.adapters.openbao.recovery.logins import folders_of
+from bao_backup.adapters.openbao.recovery.password_policies import PASSWORD_POLICIES, PasswordPolicies
 from bao_backup.adapters.openbao.recovery.roles import find_method
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.barrier.mounts import Mount, decompress
+from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -32,6 +35,7 @@ from bao_backup.core.recovery.mounts import other_lifetimes
 from bao_backup.core.recovery.place import place_of
 from bao_backup.core.recovery.roles import (
     CEL_ROLES,
+    CONFIG,
     CRLS,
     ROLE_FOLDERS,
     ROLE_ID,
@@ -83,6 +87,8 @@ class Backup:
     warn: Callable[[str], None]
     #: Those of the mounts whose branches were made.
     temporary: list[TemporarySetting] = field(default_factory=list)
+    #: The paths at the server of the password policies that are in the plan. Engines may share one.
+    password_policies: set[str] = field(default_factory=set)
 
     @cached_property
     def served(self) -> Session:
@@ -152,11 +158,19 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
         if selection.recursive or selection.enable or not flag.protects:
             flag.attach(stored)
             stored.backup.temporary.append(flag)
+
+    def branch(items: Iterable[Item], listed: Sequence[Part]) -> Branch:
+        folders: dict[str, Destination] = {part.prefix: part for part in parts}
+        if kind.uses_password_policies:
+            policies = PasswordPolicies(session, find_namespace(session, place, engine))
+            folders[OUTSIDE + policies.path("")] = policies
+            items = _with_password_policies(stored, items, policies)
+        return Branch(items, Folders(session, engine, folders, [part.prefix for part in listed]))
+
     if not name:
         if inner:
             raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"write {engine}")
-        items = chain(*(load_part(stored, part) for part in parts), _account(stored, kind))
-        return Branch(items, Folders(session, engine, {part.prefix: part for part in parts}))
+        return branch(chain(*(load_part(stored, part) for part in parts), _account(stored, kind)), parts)
     part, wanted = _select(parts, name, doing, recursive=selection.recursive)
     new_name = inner.removeprefix(part.prefix)
     if not inner.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
@@ -184,8 +198,29 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
         *(load_part(stored, each) for each in others),
         *(load_part(stored, each, wanted, part.prefix) for each in rest),
     )
-    listed = [each.prefix for each in (part, *others)]
-    return Branch(items, Folders(session, engine, {each.prefix: each for each in parts}, listed))
+    return branch(items, (part, *others))
+
+
+def _with_password_policies(
+    stored: OpenEngine, items: Iterable[Item], policies: PasswordPolicies
+) -> Iterator[Item]:
+    """The items, and the password policies that they need, as far as the backup has them."""
+    folder = namespace_prefix(stored.mount.folder) + b"sys/"
+    system = OpenEngine(stored.backup, replace(stored.mount, path="sys/", type="system", folder=folder))
+    planned = stored.backup.password_policies
+    for item in items:
+        names = {
+            path: path.removeprefix(PASSWORD_POLICIES)
+            for path in item.needs
+            if path.startswith(PASSWORD_POLICIES)
+        }
+        for name in names.values():
+            if (path := policies.path(name)) not in planned:
+                planned.add(path)
+                for policy in load_part(system, policies, name):
+                    yield replace(policy, name=OUTSIDE + path, beside=True)
+        needs = (policies.path(names[path]) if path in names else path for path in item.needs)
+        yield replace(item, needs=tuple(needs))
 
 
 def _checked(stored: OpenEngine, found: Engine) -> str:
@@ -271,3 +306,38 @@ def _read_roles(stored: OpenEngine, role: str) -> dict[str, list[Item]]:
                 item = Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True)
                 found.setdefault(prefix, []).append(replace(item, stage=stage))
     return found
+
+
+def branch_of_password_policies(session: Session, stored: OpenEngine, selection: Selection) -> Branch:
+    """One password policy or all of them. `stored` is the system mount of their namespace."""
+    path = stored.mount.path + selection.name
+    doing, policies = (
+        f"restore {stored.mount.namespace}{path}",
+        PasswordPolicies(session, stored.mount.namespace),
+    )
+    if selection.into:
+        why = "engines refer to a password policy by its name"
+        raise ConfigurationError(doing, why, hint="leave out --into")
+    _, name = _select([policies], path, doing, recursive=selection.recursive)
+    if not (items := [*policies.load(stored, name)]):
+        raise SecretNotInBackupError(doing, "the backup has nothing there", hint="try an older backup")
+    return Branch(items, policies)
+
+
+def branch_of_setting(session: Session, stored: OpenEngine, selection: Selection) -> Branch:
+    """The configuration of an auth method, named alone."""
+    mount, into = stored.mount, selection.into
+    doing = f"restore {mount.full_path}{CONFIG}"
+    if selection.recursive:
+        raise ConfigurationError(doing, "it is no folder", hint="leave out --recursive")
+    if into and not into.endswith(f"/{CONFIG}"):
+        raise ConfigurationError(
+            doing, "--into names another kind of path", hint=f"write auth/METHOD/{CONFIG}"
+        )
+    place = place_of_roles(mount, "", into.removesuffix(CONFIG), selection.namespace)
+    absent = session.is_absent(place.path)
+    engine = mount.full_path if absent else find_method(session, place, kind_of(mount.type)).path
+    setting = setting_of(session, mount, engine)
+    if not (setting and (items := [*setting.load(stored, "")])):
+        raise SecretNotInBackupError(doing, "the backup has nothing there", hint="try an older backup")
+    return Branch([replace(item, named=True, stage=setting.stage) for item in items], setting)

@@ -21,10 +21,12 @@ from bao_backup.adapters.openbao.recovery.mounts import (
     Enabling,
     Lockout,
     Tree,
+    entry_at_server,
     has_namespace,
     supports_namespaces,
     type_at_server,
 )
+from bao_backup.adapters.openbao.recovery.password_policies import PASSWORD_POLICIES
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.mounts import KV_TYPES, POLICIES, Mount, MountCollector
@@ -35,8 +37,9 @@ from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.mounts import lockout_item, mount_item, namespace_item
 from bao_backup.core.recovery.place import place_of
 from bao_backup.core.recovery.plan import Action, Step
-from bao_backup.core.recovery.roles import AUTH, ROLE_FOLDERS, is_auth, kind_of
+from bao_backup.core.recovery.roles import AUTH, ROLE_FOLDERS, is_auth, kind_of, names_config
 from bao_backup.core.recovery.stored import engine_config
+from bao_backup.core.recovery.tuning import LIFETIMES, other_tuning
 from bao_backup.core.recovery.versioned import EngineConfig
 from bao_backup.core.text import count_in_words
 from bao_backup.executor.item_branches import (
@@ -45,7 +48,9 @@ from bao_backup.executor.item_branches import (
     OpenEngine,
     Selection,
     branch_of_kind,
+    branch_of_password_policies,
     branch_of_roles,
+    branch_of_setting,
     load_part,
 )
 from bao_backup.flows.barrier.damage import raise_if_damaged
@@ -219,6 +224,10 @@ class _Planner:
             raise ConfigurationError(
                 doing, "only KV secrets have versions", hint="name an older backup instead"
             )
+        if names_config(mount, name):
+            return branch_of_setting(self._session, stored, selection)
+        if mount.type == "system" and f"{mount.path}{name}/".startswith(PASSWORD_POLICIES):
+            return branch_of_password_policies(self._session, stored, selection)
         if is_auth(mount):
             return branch_of_roles(self._session, stored, selection)
         if mount.type not in KINDS:
@@ -307,7 +316,7 @@ class _Planner:
                 why = f"what a mount of the type {mount.type} holds is not restorable"
                 self._leave_out(mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up anew")
             return
-        if enable and (setting := setting_of(session, mount)):
+        if enable and not names_config(mount, name) and (setting := setting_of(session, mount)):
             self._folders[mount.full_path + APART + setting.prefix] = setting
             self._items.append(_below(mount.full_path + APART, load_part(stored, setting), mount.full_path))
         items, destination = self.branch(mount, name, may_be_empty=True)
@@ -332,7 +341,9 @@ class _Planner:
         entry = self.mounts.settings_of(mount)
         if not found:
             item = mount_item(mount, entry)
-            self._add(item, Enabling(session, item, sudo=is_auth(mount)))
+            self._add(item, Enabling(session, item, mount))
+        elif self._request.enable:
+            self._warn_of_tuning(mount, mount_item(mount, entry))
         if self._request.enable and (lockout := lockout_item(mount, entry)):
             self._add(lockout, Lockout(session, "", lockout.name))
         return True
@@ -352,6 +363,15 @@ class _Planner:
                 read_items(source, keyrings, mount, name, backup.warn, enable=selection.enable), destination
             )
         return Branch([read_item(source, keyrings, mount, name, request.version, place.name)[1]], destination)
+
+    def _warn_of_tuning(self, mount: Mount, item: Item) -> None:
+        """The branches of other mounts than KV name the lifetimes, also without --enable."""
+        changed = other_tuning(item.data, entry_at_server(self._session, mount))
+        if names := [name for name in changed if mount.is_kv or name not in LIFETIMES]:
+            self._backup.warn(
+                f"warning: {mount.full_path} has other {', '.join(names)} than in the backup; "
+                "a restore tunes no mount that exists"
+            )
 
     def _add(self, item: Item, destination: Destination) -> None:
         self._items.append([item])

@@ -43,3 +43,7 @@ class Destination(Protocol):
         not known whether the server took it.
         """
         ...
+
+    def read_back(self, item: Item, seen: Found) -> str:
+        """After a write that was not refused: how the server's item still differs from this one, or ""."""
+        ...

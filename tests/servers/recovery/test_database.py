@@ -90,7 +90,8 @@ def test_a_disabled_engine_comes_back(db, postgres):
     assert postgres.admits(inline, PASSWORD)
     assert db.status("GET", "db/creds/forbidden") >= 400
     again = db.restore("db/", "--recursive", *JSON)
-    assert (again.code, {*again.plan.values()}) == (0, {"unchanged"}), again.err
+    assert again.code == 0, again.err
+    assert again.plan == {path: "not compared" if "/config/" in path else "unchanged" for path in again.plan}
 
 
 def test_a_connection_brings_its_missing_roles(db, postgres):

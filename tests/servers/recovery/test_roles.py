@@ -106,7 +106,9 @@ def test_refusals(site):
             return roles.write(item, roles.look(item))
 
         assert write("a") == "another role has its role id"
-        assert write("b", role_id="id-b", unknown=True) == "the server has stored it with other unknown"
+        assert "this server does not know unknown" in write("b", role_id="id-b", unknown=True)
+        assert roles.read("b") is None
+        assert write("d", role_id="id-d", token_ttl="1m") == "the server has stored it with other token_ttl"
         assert "cannot be negative" in write("c", role_id="id-c", secret_id_num_uses=-1)
 
 

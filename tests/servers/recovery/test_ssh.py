@@ -100,7 +100,11 @@ def test_an_issuer_comes_back_beside_a_newer_one(site):
     assert (done.code, "the server keeps another one" in done.out) == (0, True), done.err
     assert [site.read(f"hosts/{path}")["public_key"] for path in ("issuer/old", "config/ca")] == [old, new]
     again = site.restore("hosts/", "-r", "-o", "json")
-    assert again.plan == {"hosts/issuer/main": "unchanged", "hosts/issuer/old": "only on server"}
+    assert again.plan == {
+        "hosts/config/issuers": "changed",
+        "hosts/issuer/main": "changed",
+        "hosts/issuer/old": "only on server",
+    }
     site.ask("DELETE", "hosts/issuer/old")
     assert site.restore("hosts/issuer/default", "--into", "hosts/issuer/former").code == 0
     assert site.read("hosts/issuer/former")["public_key"] == old

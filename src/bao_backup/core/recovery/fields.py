@@ -47,6 +47,25 @@ def differing_fields(
     return sorted(name for name, value in backup.items() if differs(name, value))
 
 
+def split_hidden(
+    backup: Mapping[str, Any], server: Mapping[str, Any], hidden: Collection[str]
+) -> tuple[dict[str, Any], list[str]]:
+    """The backup's fields that can be compared, and the sorted names of the set ones that cannot.
+
+    A server may leave out each `hidden` field. If that is a map, it may leave out single keys instead.
+    """
+    visible, unseen = dict(backup), []
+    for name in backup.keys() & hidden:
+        ours, theirs = backup[name], server.get(name)
+        if name not in server:
+            del visible[name]
+            unseen += [name] if is_set(ours) else []
+        elif isinstance(ours, dict) and isinstance(theirs, dict) and theirs:
+            visible[name] = {key: value for key, value in ours.items() if key in theirs}
+            unseen += [f"{name}.{key}" for key, value in ours.items() if key not in theirs and is_set(value)]
+    return visible, sorted(unseen)
+
+
 def check_known(
     record: Mapping[str, Any], known: Collection[str], defaults: Mapping[str, Any] | None = None
 ) -> None:

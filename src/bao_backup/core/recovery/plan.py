@@ -16,6 +16,12 @@ CONFLICT = "somebody else wrote it meanwhile"
 REPLACED = "the write destroys the server's value: no older version is kept"
 
 
+class Incomplete(str):
+    """Why an item is written only in part. The restore fails, but what depends on the item goes on."""
+
+    __slots__ = ()
+
+
 class Presence(StrEnum):
     """How the server's item compares with the backup's."""
 

@@ -11,7 +11,7 @@ from bao_backup.core.recovery.item import Item, same_value
 from bao_backup.core.recovery.place import Place, place_of
 
 APPROLE, CERT, ROLE_ID = "approle", "cert", "role_id"
-AUTH = "auth/"
+AUTH, CONFIG = "auth/", "config"
 #: The type of an auth method -> the folder of its roles in the API.
 ROLE_FOLDERS = {APPROLE: "role/", "kubernetes": "role/", "jwt": "role/", CERT: "certs/"}
 #: The folders of revocation lists, and of the CEL roles that only OpenBao has.
@@ -19,7 +19,7 @@ CRLS, CEL_ROLES = "crls/", "cel/role/"
 #: Servers return these beside their successors, `token_policies` and so on, if a role was written with them.
 _ALIASES = frozenset({"policies", "ttl", "max_ttl", "period", "num_uses", "bound_cidrs", "bound_cidr_list"})
 #: Fields that only one product has, and whose default is not empty.
-_DEFAULTS: Mapping[str, Any] = {"callback_mode": "client", "ocsp_max_retries": 4}
+DEFAULTS: Mapping[str, Any] = {"callback_mode": "client", "ocsp_max_retries": 4}
 #: A server refuses this field for a role that exists.
 _ONLY_AT_CREATION = "local_secret_ids"
 _NEVER_RETURNED = "secret ids are not restorable: no API returns them"
@@ -36,6 +36,11 @@ def kind_of(method: str) -> str:
     return "jwt" if method == "oidc" else method
 
 
+def names_config(mount: Mount, name: str) -> bool:
+    """Whether a path in a mount is the restorable configuration of an auth method."""
+    return is_auth(mount) and name == CONFIG and kind_of(mount.type) in ROLE_FOLDERS.keys() - {APPROLE}
+
+
 def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
     """The role that a path in an auth method names; "" for all of them. Raises ConfigurationError."""
     doing, folder = f"restore {mount.full_path}{name}", ROLE_FOLDERS.get(kind_of(mount.type))
@@ -49,6 +54,7 @@ def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
         return ""
     if not name.startswith(folder):
         why = f"of an auth method only the roles are restorable, below {mount.full_path}{folder}"
+        why += f", and {mount.full_path}{CONFIG}" if names_config(mount, CONFIG) else ""
         raise ConfigurationError(doing, why, hint=_BROWSE)
     role, _, part = name.removeprefix(folder).partition("/")
     if part:
@@ -81,7 +87,7 @@ def differing_fields(backup: Mapping[str, Any], server: Mapping[str, Any]) -> li
     """The sorted names of the fields in which two roles differ. An empty field equals a missing one."""
     names = {*backup, *server} - _ALIASES - (set() if ROLE_ID in backup else {ROLE_ID})
     pairs = (
-        (name, backup.get(name, _DEFAULTS.get(name)), server.get(name, _DEFAULTS.get(name))) for name in names
+        (name, backup.get(name, DEFAULTS.get(name)), server.get(name, DEFAULTS.get(name))) for name in names
     )
     return sorted(name for name, ours, theirs in pairs if (ours or theirs) and not same_value(ours, theirs))
 
@@ -101,6 +107,6 @@ def request_for(backup: Mapping[str, Any], server: Mapping[str, Any] | None) -> 
     if server is not None:
         for name in differing_fields(backup, server):
             if name not in body:
-                body[name] = _DEFAULTS.get(name, type(server[name])())
+                body[name] = DEFAULTS.get(name, type(server[name])())
         body.pop(_ONLY_AT_CREATION, None)
     return body

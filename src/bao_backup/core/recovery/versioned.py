@@ -149,6 +149,14 @@ def compare(
     return Found(presence, state, _join(notes), _join(warnings), guarded, _join(losses))
 
 
+def unstored_metadata(item: Item, seen: Found, metadata: ServerMetadata) -> list[str]:
+    """The names of the metadata that was written after `seen`, and that the server has otherwise."""
+    written = {*seen.state["changes"]}
+    if metadata.metadata_cas_required is None:  # the plan has said that Vault drops it
+        written.discard("metadata_cas_required")
+    return [name for name in differing(item.settings, metadata.settings) if name in written]
+
+
 def pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> list[int]:
     """The recoverable versions that one more version destroys. Without `engine`: at worst."""
     # Servers take the higher of the two limits.

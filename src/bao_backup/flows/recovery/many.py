@@ -17,7 +17,7 @@ from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.dependencies import Failures
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.lifetimes import EXPIRED, in_folder
-from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Presence, Step, decide
+from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Incomplete, Presence, Step, decide
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.barrier.spill import Repeatable, Sorter
 from bao_backup.flows.recovery.one import write_unless_changed
@@ -36,6 +36,7 @@ _KEPT = 1000
 #: Seconds between two messages on the progress.
 _REPORT_EVERY = 5.0
 _AGAIN = "the same command goes on, and writes nothing twice"
+_OVERWRITE_ALONE = "to write the backup's, name it alone with --overwrite"
 
 
 class _Row(msgspec.Struct, array_like=True):
@@ -124,6 +125,10 @@ class ManyRestore:
                 notes += [found.loss, found.warning, item.note]
                 self.destructive += bool(found.loss)
                 self._warn(item.plan_warning, found.plan_warning)
+            elif action is Action.NOT_COMPARED and found is not None and found.replaceable:
+                notes.append(_OVERWRITE_ALONE)
+                if len(self.replaceable) < _KEPT:
+                    self.replaceable.append(self._destination.path(item.name))
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
             if item.unreadable or item.left_out:
                 self._failures.add(item, self._destination.path(item.name))
@@ -132,9 +137,6 @@ class ManyRestore:
                 self._temporary.expect(self._destination.path(item.name), item.stage)
             elif action is Action.NOT_ALIVE and item.ends:
                 self._warn(EXPIRED)
-            elif action is Action.NOT_COMPARED:
-                if found is not None and found.replaceable and len(self.replaceable) < _KEPT:
-                    self.replaceable.append(self._destination.path(item.name))
             elif found is not None and found.presence is Presence.KEPT:
                 self.kept += 1
                 if (replaces or found.displaced) and not self._not_replaced:
@@ -237,20 +239,30 @@ class ManyRestore:
         return True
 
     def _write(self, write: tuple[Item, Found]) -> str:
-        return write_unless_changed(self._destination, *write)
+        try:
+            return write_unless_changed(self._destination, *write)
+        except SecretNotWrittenError as error:
+            # A policy may deny one parameter or path. A seal or an expired token fails this read, too.
+            try:
+                self._destination.look(write[0])
+            except SecretNotWrittenError:
+                raise error from None
+            return error.why
 
     def _count(self, write: tuple[Item, Found], refusal: str) -> None:
+        in_part = isinstance(refusal, Incomplete)
         if refusal:
             item, found = write
             path = self._destination.path(item.name)
-            self._failures.add(item, path)
+            if not in_part:
+                self._failures.add(item, path)
             self._context.reporter.report(f"warning: {printable(path)} is not restored: {refusal}")
             self._refusals += 1
             if self._refusals <= _KEPT:
                 self.refused.append(_unwritten(found, path, refusal))
         else:
             self.written += 1
-        if not refusal or refusal.startswith(CONFLICT):
+        if not refusal or in_part or refusal.startswith(CONFLICT):
             self._temporary.count_done(self._destination.path(write[0].name))
         self._report(self._done)
 

@@ -76,17 +76,22 @@ class OneRestore:
 
 
 def write_unless_changed(destination: Destination, item: Item, seen: Found) -> str:
-    """Write an item if the server still has what was `seen`. Returns why it was not written, or "".
+    """Write an item if the server still has what was `seen`, and read it back.
 
-    Check-and-set does not notice new metadata or a deletion, and not every engine has it. Raises
-    SecretWriteUnknownError only if neither the response nor reading back shows the outcome.
+    Returns why it is not restored, or "". Check-and-set does not notice new metadata or a deletion, and not
+    every engine has it. Raises SecretWriteUnknownError only if neither the response nor reading back shows
+    the outcome.
     """
     if not seen.guarded and destination.look(item) != seen:
         return CONFLICT
     try:
-        return destination.write(item, seen)
+        refusal = destination.write(item, seen)
     except SecretWriteUnknownError as error:
         return _find_out(destination, item, seen, error)
+    try:
+        return refusal or destination.read_back(item, seen)
+    except SecretNotWrittenError as error:
+        return f"the server has accepted it, but it cannot be read back: {error.why}"
 
 
 def _find_out(destination: Destination, item: Item, seen: Found, error: SecretWriteUnknownError) -> str:

@@ -84,3 +84,16 @@ def find_engine(session: Session, place: Place, types: Collection[str], what: st
     if not place.folder.startswith(engine):
         raise SecretNotWrittenError(doing, "it names an engine, and no secret", hint=f"write {engine}")
     return Engine(engine, found.type, found.options, found.config)
+
+
+def find_namespace(session: Session, place: Place, engine: str) -> str:
+    """The namespace of the engine that `find_engine` found. Its path does not show where that ends."""
+    namespace = engine
+    while not place.engine and len(namespace := namespace[: namespace.rfind("/", 0, -1) + 1]) > len(
+        place.namespace
+    ):
+        doing = f"find the namespace of {engine} at {session.address}"
+        path = f"{namespace}sys/internal/ui/mounts/{engine.removeprefix(namespace)}"
+        if session.call(doing, "GET", path).status == 200:
+            return namespace
+    return place.namespace

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -11,11 +12,14 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.recovery.item import Item
-from bao_backup.core.recovery.plan import Found, Right
+from bao_backup.core.recovery.plan import Found, Presence, Right
 from bao_backup.ports.recovery import Destination
 
+#: In a name, it stands before the whole path of something that an engine needs, and that is not in it.
+OUTSIDE = "\1"
 
-class ServerFolder:
+
+class ServerFolder(ABC):
     """The base of a `Destination`.
 
     Args:
@@ -23,6 +27,9 @@ class ServerFolder:
         engine: the path of the engine with its namespace, such as "team/secret/".
         folder: what stands before each name in the engine, such as "app/".
     """
+
+    #: Whether `write` reads the item back itself, because a later step of it depends on the outcome.
+    verifies_writes = False
 
     def __init__(self, session: Session, engine: str, folder: str) -> None:
         self._session = session
@@ -32,6 +39,20 @@ class ServerFolder:
     def path(self, name: str) -> str:
         """The path of an item, as `kv get` takes it."""
         return self._engine + self._folder + name
+
+    @abstractmethod
+    def look(self, item: Item) -> Found:
+        """See `Destination`."""
+
+    def read_back(self, item: Item, seen: Found) -> str:  # noqa: ARG002 - the port's
+        """Look at it again: servers accept fields and values that they do not store."""
+        if self.verifies_writes:
+            return ""
+        found = self.look(item)
+        if found.presence in (Presence.SAME, Presence.NOT_COMPARED):
+            return ""
+        outcome = "is not there" if found.presence is Presence.MISSING else "reads back differently"
+        return f"the server has accepted it, but it {outcome}" + (found.note and f": {found.note}")
 
     def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
         """Those of these rights that the token does not have."""
@@ -58,6 +79,10 @@ class Folders(ServerFolder):
         super().__init__(session, engine, "")
         self._folders, self._listed = folders, listed
 
+    def path(self, name: str) -> str:
+        """The path of an item at the server."""
+        return super().path(name).rpartition(OUTSIDE)[2]
+
     def names(self) -> Iterator[str]:
         """The names in the `listed` folders. By default, all are."""
         return (
@@ -80,6 +105,11 @@ class Folders(ServerFolder):
         """As its folder."""
         folder, inner = self._find(item)
         return folder.write(inner, found)
+
+    def read_back(self, item: Item, seen: Found) -> str:
+        """As its folder."""
+        folder, inner = self._find(item)
+        return folder.read_back(inner, seen)
 
     def _find(self, item: Item) -> tuple[Destination, Item]:
         prefix = max((each for each in self._folders if item.name.startswith(each)), key=len)

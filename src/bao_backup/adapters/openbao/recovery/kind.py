@@ -7,19 +7,21 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
+from bao_backup.adapters.openbao.recovery.accepted import AcceptedFields
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder, digest_of
 from bao_backup.adapters.openbao.recovery.reasons import Reason
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.recovery.fields import differing_fields, is_set
+from bao_backup.core.recovery.fields import UnknownFieldsError, differing_fields, is_set, split_hidden
 from bao_backup.core.recovery.fields import unknown_form as unknown_form  # noqa: PLC0414 - for the kinds
 from bao_backup.core.recovery.item import Item, Stage
-from bao_backup.core.recovery.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.recovery.plan import REPLACED, Found, Incomplete, Presence, Right
 
 
 class StoredEngine(Protocol):
@@ -74,10 +76,6 @@ class Part(ServerFolder, ABC):
         return ()
 
     @abstractmethod
-    def look(self, item: Item) -> Found:
-        """See `Destination`."""
-
-    @abstractmethod
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
         """See `Destination`."""
 
@@ -96,13 +94,24 @@ class Kind(NamedTuple):
     records: Mapping[str, str]
     #: The path of a part in which the API knows the name "default" -> the record that has its id.
     defaults: Mapping[str, str] = {}
+    #: Whether its items may need password policies. Those come along.
+    uses_password_policies: bool = False
 
 
 class Fields(Part):
     """Objects that the API takes as it returns them, such as roles. They are read from a throwaway server."""
 
-    #: Fields that the API takes and does not return as they are. They are neither compared nor shown.
+    verifies_writes = True
+    #: Secrets that the API takes and may not return. An item that has one is at best `not compared`.
     hidden: frozenset[str] = frozenset()
+    #: Fields that are sent and never compared, since they do not change what the object does.
+    ignored: frozenset[str] = frozenset()
+    #: Whether it is written with all its fields or not at all: one that the server lacks may restrict.
+    whole = True
+    #: Whether the server's help names all fields that the path takes.
+    has_schema = True
+    #: Whether a refusal may quote the server, as long as that repeats no hidden value.
+    quotes_server = True
     #: Fields that only some servers know -> the value that they have while nobody sets them.
     defaults: Mapping[str, Any] = {}
     #: The capability for a new one. Servers ask for `update` where a path has no existence check.
@@ -120,12 +129,16 @@ class Fields(Part):
         """Compare each field."""
         fields = self.read(item.name)
         if fields is None:
-            return Found(Presence.MISSING)
+            return Found(Presence.MISSING, note=self.why_unsupported(item))
         state = {"digest": digest_of(fields), "set": sorted(name for name in fields if is_set(fields[name]))}
+        unseen = ", ".join(self.split(item, fields)[1])
+        loss = f"{REPLACED}; it also replaces {unseen}, which may have been rotated" if unseen else REPLACED
         if changed := self.differing(item, fields):
-            return Found(
-                Presence.DIFFERENT, state, f"other {', '.join(changed)} at the server", loss=REPLACED
-            )
+            notes = (f"other {', '.join(changed)} at the server", self.why_unsupported(item))
+            return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), loss=loss)
+        if unseen:
+            note, loss = f"the server does not return {unseen}", f"the write replaces the server's {unseen}"
+            return Found(Presence.NOT_COMPARED, state, note, loss=loss, replaceable=True)
         return Found(Presence.SAME, state)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
@@ -134,11 +147,31 @@ class Fields(Part):
 
     def write(self, item: Item, found: Found) -> str:
         """Send it, and read it back: servers ignore unknown fields."""
+        unsupported = self.why_unsupported(item)
+        if unsupported and self.whole:
+            return unsupported
+        unknown = self._unknown_fields(item)
+        item = replace(item, data={name: value for name, value in item.data.items() if name not in unknown})
         secrets = [value for name in self.hidden for value in _texts(item.data.get(name))]
         refusal = self._session.post(
-            self.path(item.name), self.body(item, found), secrets=secrets, reasons=self.reasons
+            self.path(item.name),
+            self.body(item, found),
+            secrets=secrets if self.quotes_server else None,
+            reasons=self.reasons,
         )
-        return refusal or self._read_back(item)
+        return refusal or self._read_back(item) or Incomplete(unsupported)
+
+    def why_unsupported(self, item: Item) -> str:
+        """Names the fields that somebody has set, and that the server would ignore. Or ""."""
+        return self._accepted.describe(self._unknown_fields(item), whole=self.whole)
+
+    def _unknown_fields(self, item: Item) -> list[str]:
+        fields = {name: value for name, value in item.data.items() if name not in self.ignored}
+        return self._accepted.unknown(fields, self.defaults) if self.has_schema else []
+
+    @cached_property
+    def _accepted(self) -> AcceptedFields:
+        return AcceptedFields(self._session, self._engine, self.prefix)
 
     def _read_back(self, item: Item) -> str:
         changed = self.differing(item, self.read(item.name) or {})
@@ -154,8 +187,12 @@ class Fields(Part):
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """The backup's fields that the server has otherwise. An empty field equals a missing one."""
-        visible = {name: value for name, value in item.data.items() if name not in self.hidden}
-        return differing_fields(visible, fields, self.defaults)
+        return differing_fields(self.split(item, fields)[0], fields, self.defaults)
+
+    def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+        """The backup's fields that can be compared with the server's, and the names of the others."""
+        compared = {name: value for name, value in item.data.items() if name not in self.ignored}
+        return split_hidden(compared, fields, self.hidden)
 
 
 class Setting(Fields):
@@ -190,19 +227,25 @@ class Setting(Fields):
         """Nothing if it was never written."""
         if (text := backup.record(self._record)) is None:
             return []
-        fields = self.decode(text)
+        try:
+            fields = self.decode(text)
+        except UnknownFieldsError as error:
+            return [unknown_form("", error)]
         return [unknown_form("") if fields is None else Item("", fields)]
 
     def decode(self, text: bytes) -> dict[str, Any] | None:
-        """The API's fields in the record. None for an unknown form."""
+        """The API's fields in the record. None for an unknown form. May raise UnknownFieldsError."""
         fields = read_data(text)
         return fields and {self._renamed.get(name, name): value for name, value in fields.items()}
 
     def look(self, item: Item) -> Found:
         """A new engine answers with empty settings."""
         found = super().look(item)
-        unset = found.presence is Presence.DIFFERENT and not found.state["set"]
-        return replace(found, presence=Presence.MISSING, note="", loss="") if unset else found
+        if found.presence is not Presence.DIFFERENT or differing_fields(
+            self.read("") or {}, {}, self.defaults
+        ):
+            return found
+        return replace(found, presence=Presence.MISSING, note=self.why_unsupported(item), loss="")
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
         """Servers refuse some of the zeros that they store, so a zero is sent only to reset a field."""

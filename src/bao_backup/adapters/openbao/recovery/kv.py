@@ -21,6 +21,7 @@ from bao_backup.core.recovery.versioned import (
     Write,
     compare,
     describe_lifetime,
+    unstored_metadata,
     writes_of,
 )
 
@@ -127,6 +128,24 @@ class VersionedFolder(_KvFolder):
                 return f"its value is written, but not its metadata: {refusal}" if has_value else refusal
             done.append(write)
         return ""
+
+    def read_back(self, item: Item, seen: Found) -> str:
+        """Compare what was written. A token that may not read the value still sees its version."""
+        version, unconfirmed = seen.state["version"] + 1, seen.state["value"]
+        if unconfirmed:
+            answer = self._session.read(self._api("data", item.name), optional=True) or {}
+            if (answer.get("metadata") or {}).get("version") == version:
+                if not same_value(item.data, answer.get("data"), rounded=True):
+                    return "the server has stored another value"
+                unconfirmed = False
+        if not (unconfirmed or seen.state["changes"]):
+            return ""
+        path = self._api("metadata", item.name)
+        metadata = self._decode(path, self._session.read(path), ServerMetadata)
+        if metadata is None or (unconfirmed and metadata.current_version < version):
+            return "the server has accepted it, but it is not there"
+        changed = unstored_metadata(item, seen, metadata)
+        return f"the server has stored it with other {', '.join(changed)}" if changed else ""
 
     def _held(self, item: Item) -> Held:
         if self._blind:

@@ -7,12 +7,16 @@ from datetime import UTC, datetime
 from typing import Any
 
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder
+from bao_backup.adapters.openbao.recovery.reasons import Reason
 from bao_backup.adapters.openbao.recovery.roles import RoleFolder
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import Found, Presence, Right
 from bao_backup.core.recovery.roles import CEL_ROLES, CERT, CRLS, ROLE_FOLDERS
 from bao_backup.core.text import count_in_words
+
+_NOT_FETCHED = "the server cannot fetch the list from its URL; try again when that answers"
+_FETCH_REASONS = (Reason('Get "', _NOT_FETCHED), Reason("fetching CRL from", _NOT_FETCHED))
 
 
 class CrlFolder(ServerFolder):
@@ -52,18 +56,15 @@ class CrlFolder(ServerFolder):
         return [Right(self.path(item.name), "update")]
 
     def write(self, item: Item, found: Found) -> str:
-        """Send the URL, or the serial numbers, and read those back."""
+        """Send the URL, or the serial numbers."""
         if url := found.state["url"]:
-            return self._session.post(self.path(item.name), {"url": url})
+            return self._session.post(self.path(item.name), {"url": url}, reasons=_FETCH_REASONS)
         serials = {*item.data["serials"], *found.state["serials"]}
         try:
             crl = _list_of(serials)
         except ValueError:
             return "it has a serial number that no new revocation list may have"
-        if refusal := self._session.post(self.path(item.name), {"crl": crl}):
-            return refusal
-        stored = (self.read(item.name) or {}).get("serials", ())
-        return "" if serials <= {*stored} else "the server has not stored all of its serial numbers"
+        return self._session.post(self.path(item.name), {"crl": crl})
 
 
 def _list_of(serials: Iterable[str]) -> str:

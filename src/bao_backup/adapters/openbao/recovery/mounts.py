@@ -7,14 +7,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.recovery.folder import Folders, ServerFolder
+from bao_backup.adapters.openbao.recovery.folder import OUTSIDE, Folders, ServerFolder
 from bao_backup.adapters.openbao.recovery.kind import Setting
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.mounts import POLICIES, Mount
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.item import Item
-from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.recovery.plan import CONFLICT, Found, Incomplete, Presence, Right
 from bao_backup.core.recovery.roles import AUTH, is_auth
+from bao_backup.core.recovery.tuning import other_tuning
 
 #: In the state of an item whose engine or namespace the plan creates.
 _NEW = "new"
@@ -22,10 +23,15 @@ _NEW = "new"
 APART = "\0"
 
 
+def entry_at_server(session: Session, mount: Mount) -> dict[str, Any]:
+    """What is enabled at a mount's path, as the server's table has it. Empty if nothing is."""
+    table = session.read(f"{mount.namespace}sys/{'auth' if is_auth(mount) else 'mounts'}") or {}
+    return dict(table.get(mount.path.removeprefix(AUTH), {}))
+
+
 def type_at_server(session: Session, mount: Mount) -> str:
     """The type of what is enabled at a mount's path. Empty if nothing is."""
-    table = session.read(f"{mount.namespace}sys/{'auth' if is_auth(mount) else 'mounts'}") or {}
-    return str(table.get(mount.path.removeprefix(AUTH), {}).get("type", "")).removeprefix("ns_")
+    return str(entry_at_server(session, mount).get("type", "")).removeprefix("ns_")
 
 
 def supports_namespaces(session: Session, item: Item) -> bool:
@@ -44,35 +50,60 @@ def has_namespace(session: Session, item: Item) -> bool:
 
 
 class Enabling(ServerFolder):
-    """The one call that creates a mount or a namespace. Its item `guards` what it creates."""
+    """The one call that creates a `mount`, or else a namespace. Its item `guards` what it creates."""
 
-    def __init__(self, session: Session, item: Item, *, sudo: bool = False) -> None:
+    def __init__(self, session: Session, item: Item, mount: Mount | None = None) -> None:
         super().__init__(session, "", item.name)
-        self._sudo = sudo
+        self._mount = mount
         session.absent.add(item.guards)
 
     def names(self) -> Iterator[str]:
         """None."""
         return iter(())
 
-    def look(self, item: Item) -> Found:  # noqa: ARG002 - the port's
-        """Only what is missing has such an item."""
-        return Found(Presence.MISSING)
+    def look(self, item: Item) -> Found:
+        """Only what was missing has such an item. It is there after a write whose response was lost."""
+        if not (entry := self._read()):
+            return Found(Presence.MISSING)
+        if entry.get("type", "").removeprefix("ns_") != item.data.get("type", ""):
+            return Found(Presence.KEPT, note="the server has a mount of another type there")
+        if changed := other_tuning(item.data, entry):
+            return Found(Presence.KEPT, {"changed": changed}, f"other {', '.join(changed)} at the server")
+        self._session.absent.discard(item.guards)
+        return Found(Presence.SAME)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """An auth method needs `sudo`."""
-        return [Right(self.path(""), each) for each in ("update", "sudo")[: 1 + self._sudo]]
+        sudo = self._mount is not None and is_auth(self._mount)
+        return [Right(self.path(""), each) for each in ("update", "sudo")[: 1 + sudo]]
 
     def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
         """The server refuses a mount whose path is in use."""
-        refusal = self._session.post(self.path(""), item.data, secrets=())
-        if not refusal:
-            self._session.absent.discard(item.guards)
-        return refusal
+        body = dict(item.data)
+        if version := body.pop("plugin_version", ""):  # servers return it outside, and take it only here
+            body["config"] = body["config"] | {"plugin_version": version}
+        return self._session.post(self.path(""), body, secrets=())
+
+    def read_back(self, item: Item, seen: Found) -> str:
+        """Servers ignore tuning that they do not know. The mount is filled all the same."""
+        found = self.look(item)
+        if found.presence is Presence.SAME:
+            return ""
+        if "changed" not in found.state:
+            return super().read_back(item, seen)
+        self._session.absent.discard(item.guards)
+        return Incomplete(f"it is enabled, but the server has not stored {', '.join(found.state['changed'])}")
+
+    def _read(self) -> dict[str, Any] | None:
+        if self._mount is None:
+            return self._session.read(self.path(""))
+        return entry_at_server(self._session, self._mount)
 
 
 class Lockout(Setting):
     """The user lockout of an auth method, at the path that tunes it."""
+
+    has_schema = False  # the API takes the fields under other names
 
     def read(self, name: str) -> dict[str, Any] | None:
         """Only the fields of the lockout."""
@@ -97,7 +128,7 @@ class Tree(Folders):
 
     def path(self, name: str) -> str:
         """The name, for people."""
-        return name.replace(APART, "")
+        return name.replace(APART, "").rpartition(OUTSIDE)[2]
 
     def look(self, item: Item) -> Found:
         """What a new mount has is known only after it is enabled."""

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from bao_backup.adapters.openbao.recovery.accepted import AcceptedFields
 from bao_backup.adapters.openbao.recovery.destinations import Engine
 from bao_backup.adapters.openbao.recovery.folder import ServerFolder
+from bao_backup.adapters.openbao.recovery.reasons import Reason
 from bao_backup.adapters.openbao.recovery.session import NO_SERVER, Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.item import Item
@@ -17,6 +19,7 @@ from bao_backup.core.recovery.roles import (
     AUTH,
     CEL_ROLES,
     CERT,
+    DEFAULTS,
     ROLE_FOLDERS,
     ROLE_ID,
     differing_fields,
@@ -25,13 +28,18 @@ from bao_backup.core.recovery.roles import (
     write_warning,
 )
 
+_REASONS = (Reason("role_id already in use", "another role has its role id"),)
+
 
 class RoleFolder(ServerFolder):
     """The roles of the auth method at `engine`, which is of this `kind`. They have no check-and-set."""
 
+    verifies_writes = True
+
     def __init__(self, session: Session, engine: str, kind: str, folder: str = "") -> None:
         super().__init__(session, engine, folder or ROLE_FOLDERS[kind])
         self._kind = kind
+        self._accepted = AcceptedFields(session, engine, self._folder)
 
     def names(self) -> Iterator[str]:
         """The names of all roles."""
@@ -39,7 +47,7 @@ class RoleFolder(ServerFolder):
 
     def read(self, name: str) -> dict[str, Any] | None:
         """The fields of a role, with the role id of an AppRole. None if there is no such role."""
-        fields = self._session.read(self.path(name))
+        fields = self._session.read(self.path(name), optional=self._folder == CEL_ROLES)
         if fields is None or self._kind != APPROLE:
             return fields
         identifier = self._session.read(f"{self.path(name)}/role-id")
@@ -50,10 +58,10 @@ class RoleFolder(ServerFolder):
         fields = self.read(item.name)
         state, warning = {"fields": fields}, write_warning(item.data, fields)
         if fields is None:
-            return Found(Presence.MISSING, state, warning=warning)
+            return Found(Presence.MISSING, state, self._why_unsupported(item), warning)
         if changed := differing_fields(item.data, fields):
-            note = f"other {', '.join(changed)} at the server"
-            return Found(Presence.DIFFERENT, state, note, warning, loss=REPLACED)
+            notes = (f"other {', '.join(changed)} at the server", self._why_unsupported(item))
+            return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), warning, loss=REPLACED)
         return Found(Presence.SAME, state)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
@@ -62,19 +70,19 @@ class RoleFolder(ServerFolder):
         return [Right(self.path(item.name), "create" if creates else "update")]
 
     def write(self, item: Item, found: Found) -> str:
-        """Send the role with its role id in one request, and read it back: servers ignore unknown fields."""
-        path = self.path(item.name)
-        doing = f"write {path} at {self._session.address}"
-        reply = self._session.call(doing, "POST", path, request_for(item.data, found.state["fields"]))
-        if "role_id already in use" in reply.errors():
-            return "another role has its role id"
-        if reply.status == 400:
-            private = (item.data[ROLE_ID],) if ROLE_ID in item.data else ()
-            return f"the server answers {reply.describe(private)}"
-        if refusal := self._session.judge(doing, path, reply):
+        """Send the role with its role id in one request, and read it back."""
+        if unsupported := self._why_unsupported(item):
+            return unsupported
+        body = request_for(item.data, found.state["fields"])
+        private = (item.data[ROLE_ID],) if ROLE_ID in item.data else ()
+        if refusal := self._session.post(self.path(item.name), body, secrets=private, reasons=_REASONS):
             return refusal
         changed = differing_fields(item.data, self.read(item.name) or {})
         return f"the server has stored it with other {', '.join(changed)}" if changed else ""
+
+    def _why_unsupported(self, item: Item) -> str:
+        """A field that the server would ignore may be a restriction, such as `token_strictly_bind_ip`."""
+        return self._accepted.describe(self._accepted.unknown(item.data, DEFAULTS))
 
 
 def find_method(session: Session, place: Place, kind: str) -> Engine:

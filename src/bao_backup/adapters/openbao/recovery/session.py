@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing, nullcontext
+from functools import cached_property
 from typing import Any
 from urllib.parse import quote
 
@@ -24,6 +25,7 @@ from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
+from bao_backup.core.products import product_of_server
 from bao_backup.core.recovery.plan import Right
 from bao_backup.net.client import Client, NoAnswerError
 from bao_backup.net.proxy import Proxy
@@ -69,6 +71,13 @@ class Session:
         """Close the open connections."""
         self._client.close()
 
+    @cached_property
+    def server(self) -> tuple[str, str]:
+        """The server's product and version. Both are empty if it does not say."""
+        fields = self.call(f"read sys/health at {self.address}", "GET", "sys/health").decode()
+        version = str(fields.get("version") or "")
+        return product_of_server(version, fields), version
+
     def is_absent(self, path: str) -> bool:
         """Whether the path is in a mount or namespace that is yet to be created."""
         return path.startswith(tuple(self.absent))
@@ -113,8 +122,11 @@ class Session:
         """
         doing = f"write {path} at {self.address}"
         reply = self.call(doing, "POST", path, body)
-        if reply.status == 400 and secrets is not None and not known_reason(reply, reasons):
-            return f"the server answers {reply.describe(tuple(secrets))}"
+        if secrets is not None and not known_reason(reply, reasons):
+            if reply.status == 400:
+                return f"the server answers {reply.describe(tuple(secrets))}"
+            if reply.status == 500 and not is_turned_away(reply):
+                raise SecretWriteUnknownError(doing, f"it answers {reply.describe(tuple(secrets))}")
         return self.judge(doing, path, reply, reasons)
 
     def judge(self, doing: str, path: str, reply: Reply, reasons: Sequence[Reason] = ()) -> str:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import astuple
 
+from bao_backup.cli.commands.barrier.overwrite_command import overwrite_command
 from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -129,6 +130,12 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
         print_message(
             f"what is changed stays as it is at the server ({changed:,}); --overwrite restores it, too"
         )
+    if restore.replaceable:
+        print_message(
+            "what is not compared may differ. To write the backup's, which may undo a rotation, run:"
+        )
+        for path in restore.replaceable:
+            print_message(printable(f"  {overwrite_command(path)}"))
 
 
 def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:

@@ -9,12 +9,17 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
+from urllib.parse import unquote
 
 import msgspec
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.kind import Fields, Kind, Part, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.recovery.password_policies import PASSWORD_POLICIES
+from bao_backup.adapters.openbao.recovery.reasons import Reason
 from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.barrier.kv import read_data
+from bao_backup.core.recovery.fields import UnknownFieldsError, decode_record, is_set
 from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.plan import Found, Presence
 
@@ -22,13 +27,36 @@ _CONNECTIONS = "config/"
 _SECOND = 10**9
 _CREDENTIAL_TYPES = {0: "password", 1: "rsa_private_key", 2: "client_certificate"}
 _URL = "connection_url"
-_NO_LOGIN = (
-    "the server cannot log in to the database with it: the database is down, or the password was rotated "
-    "after the backup; try a newer backup"
+_DETAILS, _POLICY = "connection_details", "password_policy"
+#: What a plugin adds to the details by itself.
+_DERIVED = "supported_credential_types"
+_ENTERPRISE_FLAGS = ("skip_static_role_import_rotation", "disable_automated_rotation")
+_STALE = "the database is down, or the password was rotated after the backup"
+_ROTATION = "error setting credentials"
+_REASONS = (
+    Reason(
+        "error verifying connection",
+        f"the server cannot log in to the database with it: {_STALE}; try a newer backup",
+    ),
+    Reason("is not an allowed role", "it is not among the allowed_roles of its connection; add it there"),
+    Reason("failed to find entry for connection", "the server lacks its connection; restore that first"),
+    Reason("no password policy found", "the server lacks its password policy"),
+    Reason("failed to generate password", "the server cannot generate a password by its password policy"),
+    Reason("unsupported credential_type", "the plugin of its connection does not offer its credential_type"),
+    Reason("names must be unique", "a role and a static role cannot share a name; use --into"),
+    Reason("cannot update static account username", "the server's role has another user; use --into"),
+    Reason((_ROTATION, "failed to connect"), f"its connection cannot log in: {_STALE}"),
+    # PostgreSQL's codes for an undefined object, and for a missing privilege.
+    Reason((_ROTATION, "SQLSTATE 42704"), "its user does not exist in the database; create the user again"),
+    Reason((_ROTATION, "SQLSTATE 42501"), "its connection's user may not change that password"),
+    Reason(
+        _ROTATION,
+        "the database has refused a new password; check that the user exists, and the rotation_statements",
+    ),
 )
 
 
-class _Connection(msgspec.Struct, forbid_unknown_fields=True):
+class _Connection(msgspec.Struct):
     plugin_name: str
     connection_details: dict[str, Any]
     plugin_version: str = ""
@@ -45,7 +73,7 @@ class _Connection(msgspec.Struct, forbid_unknown_fields=True):
     rotation_policy: str = ""
 
 
-class _Statements(msgspec.Struct, forbid_unknown_fields=True):
+class _Statements(msgspec.Struct):
     creation: list[str] = []
     revocation: list[str] = []
     rollback: list[str] = []
@@ -54,24 +82,29 @@ class _Statements(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class _Account(msgspec.Struct):
-    """Its other fields are the state of the rotation, which no API takes."""
-
     username: str
     rotation_period: int = 0
     rotation_schedule: str = ""
     rotation_window: int = 0
     self_managed_password: str = ""
+    #: The state of the rotation, which no API takes.
+    password: Any = None
+    private_key: Any = None
+    last_vault_rotation: Any = None
+    next_vault_rotation: Any = None
+    schedule: Any = None
+    revoke_user_on_delete: Any = None
 
 
-class _Role(msgspec.Struct, forbid_unknown_fields=True):
+class _Role(msgspec.Struct):
     db_name: str
-    statements: _Statements
+    statements: dict[str, Any]
     default_ttl: int
     max_ttl: int
     name: str = ""
     credential_type: int = 0
     credential_config: dict[str, Any] | None = None
-    static_account: _Account | None = None
+    static_account: dict[str, Any] | None = None
     skip_import_rotation: bool = False
 
 
@@ -80,44 +113,47 @@ class _Records(Fields):
 
     stored: str
     creates = "create"
+    blocks = quotes_server = False
+    reasons = _REASONS
 
     @abstractmethod
     def decode(self, name: str, text: bytes) -> Item:
-        """Raises DecodeError or KeyError for an unknown form."""
+        """Raises DecodeError or UnknownFieldsError for an unknown form."""
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """From the records."""
+        """From the records. A role without a password policy has that of its connection."""
+        inherited = {
+            connection: (read_data(text) or {}).get(_POLICY)
+            for connection, text in backup.records(_CONNECTIONS)
+        }
         for each, text in backup.records(self.stored):
             if name in (None, each):
                 try:
-                    yield self.decode(each, text)
-                except (msgspec.DecodeError, KeyError):
-                    yield unknown_form(each)
+                    item = self.decode(each, text)
+                except (msgspec.DecodeError, UnknownFieldsError) as error:
+                    item = unknown_form(each, error)
+                own = (item.data.get("credential_config") or item.data).get(_POLICY)
+                policy = own or inherited.get(item.data.get("db_name", ""))
+                yield replace(item, needs=(*item.needs, PASSWORD_POLICIES + policy)) if policy else item
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """The roles of a connection."""
         items = self.load(backup, None) if prefix == _CONNECTIONS else ()
         return (item for item in items if item.absent or name in (None, item.data["db_name"]))
 
-    def write(self, item: Item, found: Found) -> str:
-        """Send it, and read it back."""
-        path = self.path(item.name)
-        doing = f"write {path} at {self._session.address}"
-        reply = self._session.call(doing, "POST", path, self.body(item, found))
-        if reply.status == 400 and "error verifying connection" in reply.errors():
-            return _NO_LOGIN
-        return self._session.judge(doing, path, reply) or self._read_back(item)
-
 
 class Connections(_Records):
     """The server logs in before it stores one, so a stale password never replaces a valid one."""
 
     stored = _CONNECTIONS
-    hidden = frozenset({"verify_connection"})
+    stage: int = Stage.BASIS
+    hidden = frozenset({"password", "private_key", "service_account_json"})
+    ignored = frozenset({"verify_connection"})
+    has_schema = False  # the plugin gets all other fields
 
     def decode(self, name: str, text: bytes) -> Item:
         """The details of the plugin stand beside the other fields."""
-        record = msgspec.json.decode(text, type=_Connection)
+        record = decode_record(text, _Connection)
         data = record.connection_details | {
             "plugin_name": record.plugin_name,
             "plugin_version": record.plugin_version,
@@ -131,10 +167,7 @@ class Connections(_Records):
         ]
         if record.rotation_schedule or record.rotation_period or record.rotation_policy:
             notes.append("the schedule that rotated its password is not restored")
-        if record.skip_static_role_import_rotation:
-            notes.append("skip_static_role_import_rotation is not restored")
-        if record.password_policy:
-            notes.append(f"its roles need the password policy {record.password_policy}")
+        notes += (f"{name} is not restored" for name in _ENTERPRISE_FLAGS if getattr(record, name))
         return Item(name, data, note="; ".join(notes))
 
     def read(self, name: str) -> dict[str, Any] | None:
@@ -142,29 +175,37 @@ class Connections(_Records):
         if (fields := super().read(name)) is None:
             return None
         statements = {"root_rotation_statements": fields.get("root_credentials_rotate_statements")}
-        return (fields.get("connection_details") or {}) | fields | statements
+        return (fields.get(_DETAILS) or {}) | fields | statements
 
     def look(self, item: Item) -> Found:
-        """Say what cannot be compared."""
+        """Say when nothing proves the password."""
         found = super().look(item)
-        if found.presence is Presence.SAME:
-            return replace(found, note="its password is not compared: no API shows it")
         if found.presence is Presence.MISSING and not item.data["verify_connection"]:
             return replace(found, warning="its password is not tried, as verify_connection is off")
         return found
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
-        """An overwrite is always verified."""
-        return super().body(item, found) | ({"verify_connection": True} if found.state else {})
+        """An overwrite is always verified. The server keeps each detail that it is not sent."""
+        if not found.state:
+            return super().body(item, found)
+        added = dict.fromkeys(_added_details(item, self.read(item.name) or {}), "")
+        return super().body(item, found) | added | {"verify_connection": True}
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """Without the secrets that the API leaves out, or masks in the URL."""
-        unseen = {"password", "private_key", "service_account_json"} - fields.keys()
-        before, masked, after = str(fields.get(_URL)).partition(":xxxxx@")
-        url = str(item.data.get(_URL))
-        if masked and url.startswith(f"{before}:") and url.endswith(f"@{after}"):
-            unseen.add(_URL)
-        return [name for name in super().differing(item, fields) if name not in unseen]
+        """Also the details that only the server has."""
+        return sorted([*super().differing(item, fields), *_added_details(item, fields)])
+
+    def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+        """The server masks a password in the URL, and escapes what else it takes for a URL."""
+        visible, unseen = super().split(item, fields)
+        ours, theirs = unquote(str(visible.get(_URL))), unquote(str(fields.get(_URL)))
+        before, masked, after = theirs.partition(":xxxxx@")
+        if masked and ours.startswith(f"{before}:") and ours.endswith(f"@{after}"):
+            del visible[_URL]
+            unseen.append(f"the password in {_URL}")
+        elif ours == theirs:
+            visible.pop(_URL, None)
+        return visible, unseen
 
 
 class Roles(_Records):
@@ -174,14 +215,15 @@ class Roles(_Records):
 
     def decode(self, name: str, text: bytes) -> Item:
         """Durations are stored in nanoseconds."""
-        record = msgspec.json.decode(text, type=_Role)
+        record = decode_record(text, _Role)
+        statements = decode_record(record.statements, _Statements)
         data = {
             "default_ttl": record.default_ttl // _SECOND,
             "max_ttl": record.max_ttl // _SECOND,
-            "creation_statements": record.statements.creation,
-            "revocation_statements": record.statements.revocation,
-            "rollback_statements": record.statements.rollback,
-            "renew_statements": record.statements.renewal,
+            "creation_statements": statements.creation,
+            "revocation_statements": statements.revocation,
+            "rollback_statements": statements.rollback,
+            "renew_statements": statements.renewal,
         }
         note = "leases do not come back: users whose leases were revoked by force stay in the database"
         return Item(name, _common(record) | data, note=note)
@@ -195,9 +237,10 @@ class StaticRoles(_Records):
 
     def decode(self, name: str, text: bytes) -> Item:
         """It has a period or a schedule."""
-        record = msgspec.json.decode(text, type=_Role)
-        if (account := record.static_account) is None:
+        record = decode_record(text, _Role)
+        if record.static_account is None:
             return unknown_form(name)
+        account = decode_record(record.static_account, _Account)
         if account.self_managed_password:
             return Item(name, absent="it manages its own password: create it anew", left_out=True)
         rotation = {
@@ -205,8 +248,10 @@ class StaticRoles(_Records):
             "rotation_schedule": account.rotation_schedule,
             "rotation_window": account.rotation_window // _SECOND,
         }
-        data = {"username": account.username, "rotation_statements": record.statements.rotation}
-        return Item(name, _common(record) | data | {key: value for key, value in rotation.items() if value})
+        statements = decode_record(record.statements, _Statements)
+        data: dict[str, Any] = {"username": account.username, "rotation_statements": statements.rotation}
+        data |= {field: value for field, value in rotation.items() if value}
+        return Item(name, _common(record) | data, needs=(self._engine + _CONNECTIONS + record.db_name,))
 
     def look(self, item: Item) -> Found:
         """The plan names the rotation."""
@@ -217,7 +262,14 @@ class StaticRoles(_Records):
         return replace(found, warning=f"the server rotates the password of {user} if that is then due")
 
 
+def _added_details(item: Item, fields: Mapping[str, Any]) -> list[str]:
+    details = fields.get(_DETAILS) or {}
+    return [name for name in details.keys() - {*item.data, _DERIVED} if is_set(details[name])]
+
+
 def _common(record: _Role) -> dict[str, Any]:
+    if record.credential_type not in _CREDENTIAL_TYPES:
+        raise UnknownFieldsError(["credential_type"])
     return {
         "db_name": record.db_name,
         "credential_type": _CREDENTIAL_TYPES[record.credential_type],
@@ -237,4 +289,5 @@ DATABASE = Kind(
     _parts,
     dict.fromkeys((Connections.stored, Roles.stored, StaticRoles.stored), "")
     | {"wal/": "a rotation was under way, so the database may have another password than the backup"},
+    uses_password_policies=True,
 )

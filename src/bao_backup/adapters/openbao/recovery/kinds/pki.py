@@ -5,8 +5,8 @@ All is read from records. The API has no import for a certificate that is not re
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import timedelta
 from typing import Any
 
 from msgspec.structs import replace
@@ -26,7 +26,7 @@ from bao_backup.adapters.openbao.recovery.kinds.pki_revocations import Crls, Rev
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.recovery.fields import UnknownFieldsError, differing_fields, unknown_form
+from bao_backup.core.recovery.fields import UnknownFieldsError, unknown_form
 from bao_backup.core.recovery.item import Item, Stage, same_value
 from bao_backup.core.recovery.pki import CEL_ROLE, CONFIGS, DEFAULT, ROLE_DEFAULTS, role_fields
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence
@@ -34,7 +34,7 @@ from bao_backup.core.schedule.duration import parse_duration
 
 _Decoder = Callable[[bytes], dict[str, Any] | None]
 _CEL = "cel/roles/"
-_GRACE = "auto_rebuild_grace_period"
+_GRACE, _PAUSE = "auto_rebuild_grace_period", "pause_duration"
 _ACME, _CLUSTER = "config/acme", "config/cluster"
 
 
@@ -42,11 +42,9 @@ class Referring(Fields):
     """Objects that may name an issuer by its id, such as roles. `record`: their path in the storage."""
 
     #: Vault takes it, and only its Enterprise edition returns it.
-    hidden = frozenset({"no_store_metadata"})
+    ignored = frozenset({"no_store_metadata"})
     defaults: Mapping[str, Any] = ROLE_DEFAULTS
     blocks = False
-    #: Whether it lets clients get certificates. Then it is written with all its fields, or not at all.
-    grants = True
 
     def __init__(self, authority: Authority, path: str, record: str, decode: _Decoder) -> None:
         super().__init__(authority.session, authority.engine, path)
@@ -78,41 +76,13 @@ class Referring(Fields):
         lost = any(each not in live.all(ISSUER) for each in item.settings["references"])
         if lost and super().look(item).presence is Presence.SAME:
             found = Found(Presence.MISSING, found.state, "it gets the new id of its issuer")
-        if found.presence is not Presence.SAME:
-            found = replace(found, note="; ".join(filter(None, (found.note, self._why_unsupported(item)))))
         return replace(found, guarded=True)
 
     def write(self, item: Item, found: Found) -> str:
         """The ids are known only now, so the check for a change is here."""
         if super().look(item).state != found.state:
             return CONFLICT
-        unsupported = self._why_unsupported(item)
-        if unsupported and self.grants:
-            return unsupported
-        unknown = self._unknown_fields(item)
-        known = {name: value for name, value in item.data.items() if name not in unknown}
-        return super().write(self._authority.translate(replace(item, data=known)), found) or unsupported
-
-    @cached_property
-    def _accepted(self) -> Collection[str] | None:
-        return self._session.accepted_fields(self.path("name" if self.prefix.endswith("/") else ""))
-
-    def _unknown_fields(self, item: Item) -> list[str]:
-        """The fields that somebody has set, and that the server would ignore."""
-        if self._session.is_absent(self._engine) or (accepted := self._accepted) is None:
-            return []
-        others = {name: item.data[name] for name in item.data.keys() - {*accepted, *self.hidden}}
-        return differing_fields(others, {}, self.defaults)
-
-    def _why_unsupported(self, item: Item) -> str:
-        if not (unknown := self._unknown_fields(item)):
-            return ""
-        if not self._accepted:
-            return f"this server has no {self.prefix}"
-        outcome = (
-            "it is not written; create it by hand" if self.grants else "only its other fields can be restored"
-        )
-        return f"this server does not know {', '.join(unknown)}, which the backup has set, so {outcome}"
+        return super().write(self._authority.translate(item), found)
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Vault stores a role's default digest as 0 or as 256, by the issuer that it finds at that time."""
@@ -139,13 +109,11 @@ class Referring(Fields):
 class Config(Referring):
     """One path of the configuration. While it has the values of a new engine, it counts as missing."""
 
-    #: The API takes its nanoseconds, and returns them in another form.
-    hidden = frozenset({"pause_duration"})
-
     def __init__(self, authority: Authority, path: str, stage: int, record: str = "") -> None:
         super().__init__(authority, path, record or path, CONFIGS[path].decode)
         self.stage, self.with_enable = stage, stage < Stage.BASIS
-        self.defaults, self.grants = CONFIGS[path].defaults, path == _ACME
+        # Only ACME lets clients get certificates.
+        self.defaults, self.whole = CONFIGS[path].defaults, path == _ACME
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
         """Nothing if it was never written."""
@@ -158,14 +126,21 @@ class Config(Referring):
         if found.presence is Presence.DIFFERENT:
             fields = self.read("") or {}
             if all(same_value(fields.get(name), defaults.get(name)) for name in found.state["set"]):
-                return replace(found, presence=Presence.MISSING, note=self._why_unsupported(item), loss="")
+                return replace(found, presence=Presence.MISSING, note=self.why_unsupported(item), loss="")
         return found
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
         """Servers refuse an empty URL in `config/cluster`."""
         fields, there = super().body(item, found), found.state.get("set", ())
-        fields |= {name: f"{fields[name]}ns" for name in self.hidden & fields.keys()}
+        if _PAUSE in fields:
+            fields[_PAUSE] = f"{fields[_PAUSE]}ns"
         return {name: value for name, value in fields.items() if value != "" or name in there}
+
+    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+        """The record has the pause of a tidy in nanoseconds, and the API returns it as text."""
+        pause = timedelta(microseconds=item.data.get(_PAUSE, 0) // 1000)
+        same = parse_duration(fields.get(_PAUSE) or "0s") == pause
+        return [name for name in super().differing(item, fields) if not (same and name == _PAUSE)]
 
     def _needs(self, fields: Mapping[str, Any]) -> list[str]:
         """ACME needs the engine's URL and the roles that it names. So do URLs with templates."""

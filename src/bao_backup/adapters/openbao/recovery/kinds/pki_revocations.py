@@ -34,8 +34,14 @@ _INCOMPLETE = (
 )
 _CRL_REASONS = (
     Reason(
-        ("revocation list size", "exceeds"),
-        "the CRL has more entries than max_crl_entries in config/crl allows; raise that limit",
+        ("revocation list size", "exceeds configured maximum"),
+        "the revocations are stored, but the CRL lacks them: there are more than max_crl_entries in "
+        "config/crl allows; raise that limit, or set it to -1, and run this again",
+    ),
+    Reason(
+        "value being too large",
+        "the revocations are stored, but the CRL lacks them: it is larger than max_entry_size of the "
+        "server's storage allows; raise that limit, and run this again",
     ),
     Reason(
         "different internal CRL IDs",
@@ -70,6 +76,7 @@ class Revocations(Part):
     """Revoked certificates. A write only adds to what is refused."""
 
     stage: int = REVOCATION_STAGE
+    verifies_writes = True
     reasons = (
         Reason(
             "unable to verify signature", "the server lacks the issuer that has signed it; restore that first"
@@ -233,6 +240,7 @@ class Crls(Part):
 
     stage: int = KEY_STAGE + 5
     blocks = False
+    verifies_writes = True
     reasons = _CRL_REASONS
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:

@@ -5,18 +5,27 @@ Vault has one CA. OpenBao has several issuers, which get new ids: here an issuer
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.recovery.kind import Fields, Kind, Part, Setting, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.recovery.reasons import Reason
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.kv import read_data
+from bao_backup.core.products import VAULT
+from bao_backup.core.recovery.fields import UnknownFieldsError, check_known
 from bao_backup.core.recovery.item import Item, Stage
-from bao_backup.core.recovery.plan import Found, Presence, Right
+from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
 
 _ISSUERS, _PUBLIC, _PRIVATE, _REF = "config/issuer/", "public_key", "private_key", "issuer_ref"
+_CA, _ISSUER, _ROLES, _DEFAULT_ISSUER = "config/ca", "issuer/", "roles/", "config/issuers"
+_DEFAULT = "default"
+_KEY_REASONS = (
+    Reason("could not parse", "the server does not know its type of key"),
+    Reason("keys are already configured", CONFLICT),
+)
 
 
 def _key(text: Any) -> list[str]:
@@ -26,17 +35,37 @@ def _key(text: Any) -> list[str]:
 
 def _stored_issuers(backup: StoredEngine) -> dict[str, Item]:
     """OpenBao's issuers by their ids. An item has the issuer's name, or else its id."""
-    default, found = (read_data(backup.record("config/issuers") or b"") or {}).get("default"), {}
+    default, found = (read_data(backup.record(_DEFAULT_ISSUER) or b"") or {}).get(_DEFAULT), {}
     for identifier, text in backup.records(_ISSUERS):
         fields = read_data(text) or {}
         name = fields.get("name") or ""
         keys = {each: fields.get(each) for each in (_PUBLIC, _PRIVATE)}
-        known = all(keys.values()) and fields.get("version") == 1
+        item = Item(name or identifier, keys) if all(keys.values()) else unknown_form(name or identifier)
+        try:
+            check_known(fields, ("id", "name", *keys), {"version": 1})
+        except UnknownFieldsError as error:
+            item = unknown_form(item.name, error)
         # A server makes its first issuer the default.
         stage = Stage.BASIS - (identifier == default)
-        item = Item(name or identifier, keys, {"name": name, "default": identifier == default}, stage=stage)
-        found[identifier] = item if known else unknown_form(item.name)
+        found[identifier] = replace(
+            item, settings={"name": name, _DEFAULT: identifier == default}, stage=stage
+        )
     return found
+
+
+def _default_of(issuers: Mapping[str, Item]) -> Item | None:
+    return next((item for item in issuers.values() if item.settings[_DEFAULT]), None)
+
+
+def _has_issuers(session: Session) -> bool:
+    return session.server[0] != VAULT
+
+
+def _find_issuer(issuers: Mapping[str, Mapping[str, Any]], public_key: Any) -> str:
+    """The id of the server's issuer with this key, or ""."""
+    return next(
+        (name for name, fields in issuers.items() if _key(fields.get(_PUBLIC)) == _key(public_key)), ""
+    )
 
 
 def _server_issuers(session: Session, engine: str) -> dict[str, dict[str, Any]]:
@@ -49,15 +78,18 @@ def _server_issuers(session: Session, engine: str) -> dict[str, dict[str, Any]]:
 
 
 class Authority(Part):
-    """The one CA of Vault and of older OpenBao. Named alone, it is also OpenBao's default issuer."""
+    """The one CA of Vault and of older OpenBao. Named alone, or for Vault, it is OpenBao's default issuer."""
 
     stage = Stage.BASIS
+    blocks = False
+    reasons = _KEY_REASONS
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """An upgrade of OpenBao may leave the old records beside the issuers."""
-        if issuers := _stored_issuers(backup).values():
-            defaults = (each for each in issuers if name is not None and each.settings.get("default"))
-            return [Item("", each.data) for each in defaults]
+        if issuers := _stored_issuers(backup):
+            default = _default_of(issuers)
+            wanted = name is not None or not _has_issuers(self._session)
+            return [replace(default, name="")] if default and wanted else []
         records = {each: backup.record(f"config/ca_{each}") for each in (_PUBLIC, _PRIVATE)}
         if all(text is None for text in records.values()):
             return []
@@ -71,8 +103,8 @@ class Authority(Part):
             return Found(Presence.MISSING)
         if _key(found.get(_PUBLIC)) == _key(item.data[_PUBLIC]):
             return Found(Presence.SAME)
-        why = "the server has another CA, and its roles use that; a key is never replaced: use --into"
-        return Found(Presence.KEPT, note=why)
+        why = "the server has another CA, and its roles sign with that; a key is never replaced: use --into"
+        return Found(Presence.KEPT, note=why, displaced=True)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """One right on its path."""
@@ -80,62 +112,162 @@ class Authority(Part):
 
     def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
         """Send both keys."""
-        return self._session.post(self.path(""), item.data)
+        return self._session.post(self.path(""), item.data, reasons=self.reasons)
 
 
 class Issuers(Part):
     """OpenBao's issuers. The backup's default becomes the server's only if that has none."""
 
     stage = Stage.BASIS
+    blocks = False
+    reasons = _KEY_REASONS
 
     def names(self) -> Iterator[str]:
         """Those that have a name: the ids of the others differ after a restore."""
         issuers = _server_issuers(self._session, self._engine).values()
         return (each["issuer_name"] for each in issuers if each.get("issuer_name"))
 
-    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
-        """By name or id."""
-        return [item for each, item in _stored_issuers(backup).items() if name in (None, each, item.name)]
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
+        """By name or id. Without the default one, the server would take another for that."""
+        issuers = _stored_issuers(backup)
+        default = _default_of(issuers)
+        for identifier, item in issuers.items():
+            if name not in (None, identifier, item.name):
+                continue
+            if _has_issuers(self._session):
+                yield (
+                    replace(item, needs=(self.path(default.name),))
+                    if default and item is not default
+                    else item
+                )
+            elif item is not default:
+                yield Item(item.name, absent="Vault has only one CA in an engine", left_out=True)
+            elif name is not None:
+                yield Item(item.name, absent=f"Vault has no issuers; restore it as {_CA}", left_out=True)
 
     def look(self, item: Item) -> Found:
-        """Find its public key."""
-        issuers = _server_issuers(self._session, self._engine).values()
-        if any(_key(each.get(_PUBLIC)) == _key(item.data[_PUBLIC]) for each in issuers):
-            return Found(Presence.SAME)
-        if any(each.get("issuer_name") == item.name for each in issuers):
-            why = "the server has another issuer of this name; a key is never replaced: use --into"
-            return Found(Presence.KEPT, note=why)
-        default, warning = item.settings["default"], "it gets a new id"
+        """Find its public key. Roles find it by its name."""
+        issuers = _server_issuers(self._session, self._engine)
+        own = _find_issuer(issuers, item.data[_PUBLIC])
+        if any(fields.get("issuer_name") == item.name and other != own for other, fields in issuers.items()):
+            why = (
+                "the server has another issuer of this name, and roles that name it sign with that; "
+                "a key is never replaced: rename it, or use --into"
+            )
+            return Found(Presence.KEPT, note=why, displaced=not own)
+        if own:
+            called = issuers[own].get("issuer_name") or own
+            if called == item.name or not self._is_named(item):
+                return Found(Presence.SAME)
+            return Found(
+                Presence.DIFFERENT, {"id": own}, f"the server calls it {called}", loss="it is renamed"
+            )
+        default, warning = item.settings[_DEFAULT], "it gets a new id"
         if not default:
             warning += "; it becomes the default only if the engine has none by then"
-        elif self._session.read(f"{self._engine}config/ca", unset=True):
+        elif self._session.read(self._engine + _CA, unset=True):
             default, warning = False, f"{warning}; it was the default, and the server keeps another one"
-        return Found(Presence.MISSING, {"default": default}, warning=warning)
+        return Found(Presence.MISSING, {_DEFAULT: default}, warning=warning)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """Only the path that imports."""
-        return [Right(self._import(item), "update")]
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """One right, on the path that imports or renames."""
+        return [Right(self._path_of_write(item, found), "update")]
 
     def write(self, item: Item, found: Found) -> str:
-        """Send both keys."""
-        return self._session.post(self._import(item), item.data | {"set_default": found.state["default"]})
+        """Send both keys, or only the name."""
+        renames = "id" in found.state
+        body = {"issuer_name": item.name} if renames else item.data | {"set_default": found.state[_DEFAULT]}
+        return self._session.post(self._path_of_write(item, found), body, reasons=self.reasons)
 
-    def _import(self, item: Item) -> str:
-        is_id = not item.settings["name"] and len(item.name) == 36 and item.name.count("-") == 4
-        return f"{self._engine}issuers/import{'' if is_id else f'/{item.name}'}"
+    def _path_of_write(self, item: Item, found: Found) -> str:
+        if "id" in found.state:
+            return self.path(found.state["id"])
+        return f"{self._engine}issuers/import{f'/{item.name}' if self._is_named(item) else ''}"
+
+    def _is_named(self, item: Item) -> bool:
+        """Whether the item has a name, its own or that of --into, and not just an id."""
+        return bool(item.settings["name"]) or not (len(item.name) == 36 and item.name.count("-") == 4)
+
+
+class DefaultIssuer(Part):
+    """Which of OpenBao's issuers signs for the roles that name none."""
+
+    stage = Stage.BASIS + 1
+    blocks = False
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:  # noqa: ARG002 - it has no names
+        """The public key of the backup's default."""
+        default = _default_of(_stored_issuers(backup))
+        if default is None or default.absent or not _has_issuers(self._session):
+            return []
+        path = self._engine + _ISSUER + default.name
+        return [Item("", {_PUBLIC: default.data[_PUBLIC]}, {"issuer": path}, needs=(path,))]
+
+    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:
+        """Only with the issuer that was the default."""
+        issuers = _stored_issuers(backup).items() if prefix == _ISSUER else ()
+        chosen = any(item.settings[_DEFAULT] and name in (None, key, item.name) for key, item in issuers)
+        return self.load(backup, None) if chosen else ()
+
+    def look(self, item: Item) -> Found:
+        """An import of this restore may set it, so the check for a change is in the write."""
+        current = self._current()
+        if current == _key(item.data[_PUBLIC]):
+            return Found(Presence.SAME)
+        if not current:
+            return Found(Presence.MISSING, guarded=True)
+        note = (
+            "another CA is the default, and signs for the roles that name no issuer; "
+            f"to switch back, restore {self.path('')}"
+        )
+        loss = "hosts that trust only the server's default CA refuse new certificates"
+        return Found(Presence.DIFFERENT, {_PUBLIC: current}, note, guarded=True, loss=loss)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """The import of a missing issuer fills a missing default."""
+        imported = not (
+            found.state or _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])
+        )
+        return [] if imported else [Right(self.path(""), "update")]
+
+    def write(self, item: Item, found: Found) -> str:
+        """The server's former default stays as an issuer."""
+        if (current := self._current()) == _key(item.data[_PUBLIC]):
+            return ""
+        if current != found.state.get(_PUBLIC, []):
+            return CONFLICT
+        if not (own := _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])):
+            return f"the server lacks that issuer; restore {item.settings['issuer']} first"
+        return self._session.post(self.path(""), {_DEFAULT: own}, secrets=())
+
+    def _current(self) -> list[str]:
+        return _key((self._session.read(self._engine + _CA, unset=True) or {}).get(_PUBLIC, ""))
 
 
 class Roles(Fields):
     """The roles for certificates and for one-time passwords."""
 
+    blocks = False
+    defaults: Mapping[str, Any] = {_REF: _DEFAULT}
+
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """A role that names its issuer by the id gets that issuer's public key."""
+        """A role for certificates needs its CA."""
         if next(backup.records(self.prefix), None) is None:
             return  # no server needs to start
         issuers = _stored_issuers(backup)
         for item in super().load(backup, name):
-            issuer = issuers.get(item.data.get(_REF, ""))
-            yield replace(item, settings={_PUBLIC: issuer.data.get(_PUBLIC)}) if issuer else item
+            yield self._with_issuer(item, issuers) if item.data.get("key_type") == "ca" else item
+
+    def _with_issuer(self, item: Item, issuers: Mapping[str, Item]) -> Item:
+        """A role that names its issuer by the id gets that issuer's public key."""
+        reference = item.data.get(_REF) or _DEFAULT
+        by_name = {issuer.name: issuer for issuer in issuers.values()} | {_DEFAULT: _default_of(issuers)}
+        issuer = issuers.get(reference) or by_name.get(reference)
+        if not issuers or (issuer and issuer.settings[_DEFAULT] and not _has_issuers(self._session)):
+            return replace(item, data=item.data | {_REF: _DEFAULT}, needs=(self._engine + _CA,))
+        settings = {_PUBLIC: issuers[reference].data.get(_PUBLIC)} if reference in issuers else {}
+        needs = (self._engine + _ISSUER + issuer.name,) if issuer else ()
+        return replace(item, data=item.data | {_REF: reference}, settings=settings, needs=needs)
 
     def look(self, item: Item) -> Found:
         """Compare it with the server's id of its issuer."""
@@ -151,10 +283,8 @@ class Roles(Fields):
     def _resolved(self, item: Item) -> Item | None:
         if not item.settings:
             return item
-        for identifier, issuer in _server_issuers(self._session, self._engine).items():
-            if _key(issuer.get(_PUBLIC)) == _key(item.settings[_PUBLIC]):
-                return replace(item, data=item.data | {_REF: identifier})
-        return None
+        own = _find_issuer(_server_issuers(self._session, self._engine), item.settings[_PUBLIC])
+        return replace(item, data=item.data | {_REF: own}) if own else None
 
 
 class AnyAddress(Setting):
@@ -163,12 +293,20 @@ class AnyAddress(Setting):
     stage = Stage.ITEM + 1
     with_enable = False
 
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
+        """With the roles that it needs."""
+        for item in super().load(backup, name):
+            yield replace(
+                item, needs=tuple(self._engine + _ROLES + role for role in item.data.get("roles") or ())
+            )
+
 
 def _parts(session: Session, engine: str) -> Sequence[Part]:
     return (
-        Authority(session, engine, "config/ca"),
-        Issuers(session, engine, "issuer/"),
-        Roles(session, engine, "roles/"),
+        Authority(session, engine, _CA),
+        Issuers(session, engine, _ISSUER),
+        DefaultIssuer(session, engine, _DEFAULT_ISSUER),
+        Roles(session, engine, _ROLES),
         AnyAddress(session, engine, "config/zeroaddress"),
     )
 
@@ -177,5 +315,5 @@ _RESTORED = ("config/ca_p", "config/issuer", "config/migrationLog", "config/zero
 SSH = Kind(
     _parts,
     dict.fromkeys(_RESTORED, "") | {"otp/": "unused one-time passwords; ask for new ones"},
-    {"issuer/": "config/issuers"},
+    {_ISSUER: _DEFAULT_ISSUER},
 )

@@ -21,7 +21,6 @@ from bao_backup.adapters.openbao.recovery.kind import Kind, Part, Setting, Store
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.adapters.openbao.recovery.temporary import TemporaryFlag
 from bao_backup.core.errors.keys import SecretNotWrittenError
-from bao_backup.core.products import product_of_server
 from bao_backup.core.recovery.fields import UPGRADE, unknown_form
 from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.plan import CONFLICT, Found, Presence, Right
@@ -177,14 +176,6 @@ class Keys(Part):
             )
         return ""
 
-    @cached_property
-    def _server(self) -> tuple[str, str]:
-        """The server's product and version. Both are empty if it does not say."""
-        health = self._session.call(f"read sys/health at {self._session.address}", "GET", "sys/health")
-        fields = health.decode()
-        version = str(fields.get("version") or "")
-        return product_of_server(version, fields), version
-
     def _item(self, backup: StoredEngine, name: str, policy: bytes, archive: bytes) -> Item:
         try:
             key = msgspec.json.decode(policy, type=KeyRecord)
@@ -199,9 +190,9 @@ class Keys(Part):
         if unknown := unknown_value(key):
             return Item(name, absent=f"{unknown} is unknown; {UPGRADE}", left_out=True)
         if not is_portable(key):
-            if why := why_unsupported(key, *self._server):
+            if why := why_unsupported(key, *self._session.server):
                 return Item(name, absent=why, left_out=True)
-            fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, self._server[0]))
+            fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, self._session.server[0]))
         blob = b'{"policy":%b,"archived_keys":%b}' % (msgspec.json.encode(fields), archive)
         settings |= _settings(key, every) | {"source": backup.mount.full_path + self.prefix + name}
         notes = [f"up to version {key.latest_version}: data of a later rotation stays unreadable"]
