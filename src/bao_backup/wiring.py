@@ -20,7 +20,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
+from bao_backup.core.restore.settings import BackupLocation, OwnBackups, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -91,7 +91,7 @@ def _open(target: Target, files: CredentialFiles, environment: Mapping[str, str]
     return open_store(target, {**(os.environ if environment is None else environment), **role_token})
 
 
-def signing_key_of(settings: RunSettings | RestoreSettings) -> SigningKey | None:
+def signing_key_of(settings: RunSettings | RestoreSettings | OwnBackups) -> SigningKey | None:
     """The key that signs the run's backup, or None. Raises ConfigurationError."""
     if not settings.signing_key:
         return None

@@ -27,7 +27,7 @@ from bao_backup.core.schedule.expiry import earliest_first
 from bao_backup.executor.frame import run_framed
 from bao_backup.executor.retention import apply_retention
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
-from bao_backup.flows.catalog.holds.read import describe_fork
+from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
 from bao_backup.flows.catalog.last_checks import last_drill, last_verification
 from bao_backup.flows.catalog.sharing import describe_sharing
@@ -226,6 +226,7 @@ def _finish(
     return replace(
         result,
         shrunk=marked.rpartition("/")[2],
+        loss=describe_loss(store, backups),
         forked=forked,
         encryption_stopped=stopped,
         last_verified=verified,

@@ -24,6 +24,7 @@ from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed, restored
 from bao_backup.executor.frame import run_framed
 from bao_backup.executor.initialize import execute_init, former_servers
+from bao_backup.executor.next_backup import NextBackup
 from bao_backup.executor.sources import LocatedRestore, locate, naming_unmounted
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
@@ -77,6 +78,12 @@ class RestoreOutcome(NamedTuple):
         return self.error is None or isinstance(
             self.error, RestoreSealedError | NodesNotJoinedError | RestoreUnknownError
         )
+
+    def with_warnings(self, warnings: tuple[str, ...]) -> RestoreOutcome:
+        """The outcome with further warnings."""
+        done = self.restored and replace(self.restored, warnings=(*self.restored.warnings, *warnings))
+        result = replace(self.result, warnings=(*self.result.warnings, *warnings))
+        return self._replace(result=result, restored=done)
 
     def reworded(self, reword: Callable[[str], str]) -> RestoreOutcome:
         """The outcome with its message, its warnings and its error in other terms."""
@@ -135,6 +142,39 @@ def execute_restore(
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
+    ports = _opening_once(ports)
+    next_backup = NextBackup(settings.own_backups, lambda place: ports.store(place, environment), context)
+
+    def agree_with_forecast(proposal: Proposal, stop: Cancellation) -> None:
+        agree(stop.wait_for(partial(next_backup.with_forecast, proposal), reads_only=True), stop)
+
+    ended = _execute(
+        settings, context, environment, agree_with_forecast, partial(next_backup.recording, hold), ports
+    )
+    return ended.with_warnings(next_backup.warnings)
+
+
+def _opening_once(ports: RestorePorts) -> RestorePorts:
+    """The ports, with one store for all steps that use the same location: opening it may take a login."""
+    opened: list[tuple[BackupLocation, Store]] = []
+
+    def store(place: BackupLocation, environment: Mapping[str, str]) -> Store:
+        known = next((store for location, store in opened if location == place), None)
+        if known is None:
+            opened.append((place, known := ports.store(place, environment)))
+        return known
+
+    return ports._replace(store=store)
+
+
+def _execute(
+    settings: RestoreSettings,
+    context: RunContext,
+    environment: Mapping[str, str],
+    agree: Agree,
+    hold: Hold,
+    ports: RestorePorts,
+) -> RestoreOutcome:
     started = context.clock.now()
     stop = context.cancellation
     context = context._replace(identities=stop.wait_for(lambda: identities_in(settings.identities)))

@@ -114,7 +114,12 @@ def _everywhere(
             failures.append(_failure(target, copied))
             warnings.append(f"the copy to the target {target} failed: {failures[-1].message}")
         warnings += (f"the copy to the target {target}: {warning}" for warning in copied.warnings)
-        result = replace(result, shrunk=result.shrunk or copied.shrunk, forked=result.forked or copied.forked)
+        result = replace(
+            result,
+            shrunk=result.shrunk or copied.shrunk,
+            loss=result.loss or copied.loss,
+            forked=result.forked or copied.forked,
+        )
     return RunOutcome(
         replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings)), None
     )

@@ -32,6 +32,7 @@ from bao_backup.core.restore.settings import (
     BackupChoice,
     BackupLocation,
     OtherSource,
+    OwnBackups,
     RestoreSettings,
 )
 from bao_backup.core.run.settings import RunSettings
@@ -210,6 +211,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         )
         run = settings_from_document(document, secrets)
         former = _former_addresses(written, secrets, choice)
+        primary = settings_from_document(_changed(written, choice), secrets) if source.target_name else run
     own = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
     place = own
     if source.target is not None:
@@ -237,6 +239,13 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         former_addresses=former,
         safety=own if choice.safety else None,
         signing_key=signing_file_of(run) if choice.safety else "",
+        own=OwnBackups(
+            location=BackupLocation(
+                target=primary.target, credentials=primary.credentials, prefix=primary.prefix
+            ),
+            drop_percent=primary.inventory_drop_percent,
+            signing_key=signing_file_of(primary),
+        ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=deadline_of(choice).total_seconds(),
     )

@@ -54,6 +54,8 @@ class AttestationKind(StrEnum):
     DRILLED = "drilled"
     #: The backup is a copy of another one under new unseal keys.
     RESEALED = "resealed"
+    #: It was the cluster's newest backup when a restore took away data that it holds.
+    UNDONE = "undone"
     #: This target took the backup as a fallback. The statement stays here: no copy has it.
     FALLBACK = "fallback"
     #: The backup came from a fallback target without a trusted signature, so it justifies no deletion.

@@ -16,10 +16,11 @@ from typing import NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.evidence import ForkedBackup, ForkSide, ShrunkBackup
-from bao_backup.core.catalog.names import parse_key, plain_key
+from bao_backup.core.catalog.evidence import ForkedBackup, ForkSide, PastRestore, ShrunkBackup, UndoneBackup
+from bao_backup.core.catalog.names import backups_named_in, parse_key, plain_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.snapshot.inventory_change import AreaChange, is_loss
+from bao_backup.core.text import time_in_words
 
 Mark: TypeAlias = ShrunkBackup | ForkedBackup
 
@@ -27,6 +28,8 @@ FORK_ADVICE = (
     "if a restored copy of the cluster writes to this target, give it another one and back up the real "
     "cluster; then, or after a real disaster, run bao-backup accept"
 )
+#: What every message about a loss says, if a restore accounts for it.
+AFTER_RESTORE = "the likely cause is the restore"
 
 #: The longest time between a server's choice of a snapshot's index and the start of its stream.
 _MAX_STREAM_DELAY = timedelta(minutes=1)
@@ -86,7 +89,32 @@ def describe_break(mark: Mark) -> str:
         if after.servers == before.servers:
             return behind
         return f"{behind} (its servers: {', '.join(after.servers)}; the other's: {', '.join(before.servers)})"
-    return f"{', '.join(area.loss_in_words for area in mark.areas)} since {previous}"
+    loss = f"{', '.join(area.loss_in_words for area in mark.areas)} since {previous}"
+    return f"{loss}; {describe_restore(mark.restore)}" if mark.restore else loss
+
+
+def describe_restore(restore: PastRestore) -> str:
+    """That this restore probably caused a loss."""
+    return f"{AFTER_RESTORE} of {restore.restored} at {time_in_words(restore.time)}"
+
+
+def advice_on_loss(loss: str) -> str:
+    """What to do about "NAME has shrunk since NAME". Earlier releases name only the first backup."""
+    shrunk, *others = backups_named_in(loss.partition(";")[0]) or ["KEY"]
+    accept = f"bao-backup accept {shrunk}"
+    look = f"bao-backup diff {others[0]} {shrunk}" if others else f"bao-backup show {shrunk}"
+    if AFTER_RESTORE in loss:
+        return f"do not undo the restore if it was intended: check with {look}, and run {accept}"
+    return f"see the loss with {look}; restore what is missing, unless it was meant to go, and run {accept}"
+
+
+def is_caused_by(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
+    """Whether the restore overwrote the servers of the backup `after`, and accounts for its whole loss."""
+    servers = {server.address for server in after.snapshot.servers}
+    if undone.servers and servers and servers.isdisjoint(undone.servers):
+        return False  # a trial restore into other servers
+    by_restore = Break(AttestationKind.SHRUNK, after.key, mark.previous, undone.areas)
+    return bool(undone.areas) and is_explained(break_of(after.key, mark), [by_restore], percent)
 
 
 def is_explained(found: Break, known: Iterable[Break], percent: int) -> bool:

@@ -56,6 +56,27 @@ class DamagedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     tool: str
 
 
+class UndoneBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """`undone`: it was the cluster's newest backup when a restore took away data that it holds."""
+
+    #: The end of the restore.
+    time: Moment
+    #: The name of the backup or the file that was restored.
+    restored: str
+    #: The counts in this backup, and in the restored one.
+    areas: tuple[AreaChange, ...]
+    #: The Raft addresses of the servers that were overwritten. Empty if they are unknown.
+    servers: tuple[str, ...] = ()
+    tool: str
+
+
+class PastRestore(Value, frozen=True, kw_only=True):
+    """The restore that probably caused a loss."""
+
+    time: Moment
+    restored: str
+
+
 class ShrunkBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     """`shrunk`: mounts lost most of their entries since the backup before. `bao-backup accept` deletes it."""
 
@@ -63,6 +84,8 @@ class ShrunkBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The key of the backup before.
     previous: str
     areas: tuple[AreaChange, ...]
+    #: None unless a restore accounts for the whole loss.
+    restore: PastRestore | None = None
     tool: str
 
 

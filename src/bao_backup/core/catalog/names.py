@@ -41,7 +41,7 @@ _NAME = re.compile(
 _ATTESTED = re.compile(
     r"(?P<key>.+\.snap(?:\.age)?)\."
     r"(?P<what>taken|verified|damaged|shrunk|forked|accepted|opened|drilled|resealed|fallback|relayed"
-    r"|pinned|unpinned|discarded)-"
+    r"|pinned|unpinned|discarded|undone)-"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z\.json"
 )
 # It ends like a receipt, since a prune may write no other name. No release takes it for one.
@@ -254,6 +254,12 @@ def parse_key(key: str, prefix: str) -> BackupName | None:
     if taken is None:
         return None
     return BackupName(prefix=prefix, taken=taken, id=found["id"], kind=found["kind"] or "")
+
+
+def backups_named_in(text: str) -> list[str]:
+    """The names of the backups in a message, without their folders."""
+    words = (word.rpartition("/") for word in re.split(r"[\s:;,]+", text))
+    return [name for folder, _, name in words if parse_key(f"{folder}/{name}", folder)]
 
 
 def short_id(cluster_uid: str, slot: datetime, attempt: int) -> str:

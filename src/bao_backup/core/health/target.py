@@ -79,6 +79,8 @@ class SeenTarget(NamedTuple):
     wrong_sizes: Sequence[str] = ()
     #: Both sides of the newest fork that waits for `accept`.
     fork: str = ""
+    #: The loss that waits for `accept`.
+    loss: str = ""
     #: Whether only signed backups count.
     signed: bool = False
 
@@ -229,7 +231,7 @@ def _holds(answered: Mapping[str, SeenTarget]) -> Iterator[Finding]:
         forked = [backup for backup in held.backups if backup.forked]
         for code, marked in ((Code.INVENTORY_DROPPED, shrunk), (Code.CLUSTER_FORKED, forked)):
             if marked and (code, plain_key(marked[0].key)) not in named:
-                why = held.fork if code is Code.CLUSTER_FORKED else f"{marked[0].key} has shrunk"
+                why = held.fork if code is Code.CLUSTER_FORKED else held.loss
                 where, subject = ("", "") if name == PRIMARY else (f"in the target {name}, ", name)
                 yield found(code, marked[0].taken, where + why, subject=subject)
             named.update((code, plain_key(backup.key)) for backup in marked)

@@ -94,5 +94,4 @@ def _holds(run: RunReport) -> Iterator[Finding]:
             causes = (backup_named_in(result.forked),)
             yield found(Code.CLUSTER_FORKED, at, where + result.forked, subject=name, causes=causes)
         if result.shrunk and (name == run.holder or not source.shrunk):
-            message = f"{where}{result.shrunk} has shrunk since the backup before it"
-            yield found(Code.INVENTORY_DROPPED, at, message, subject=name)
+            yield found(Code.INVENTORY_DROPPED, at, where + result.loss_in_words, subject=name)

@@ -14,6 +14,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.values import Moment, Value
 from bao_backup.core.wire_format import decode_settings, encode_settings
@@ -44,6 +45,16 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def is_mounted_in_job(self) -> bool:
         """Whether a Job reads it. A dead volume blocks the pod, and only a fallback is worth that risk."""
         return self.fallback or self.location.target.provider.facts.remote
+
+
+class OwnBackups(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Where the overwritten cluster's next backup will go, and how its run judges it."""
+
+    location: BackupLocation
+    #: `inventoryDropPercent`
+    drop_percent: int = DEFAULT_DROP_PERCENT
+    #: The file with the key that signs statements. Empty: they are not signed.
+    signing_key: str = ""
 
 
 class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -95,11 +106,21 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     safety: BackupLocation | None = None
     #: The file with the key that signs the safety backup; empty: it is not signed.
     signing_key: str = ""
+    #: Set by a command that has the cluster's document. See `own_backups`.
+    own: OwnBackups | None = None
     #: Files or folders with the private keys that decrypt backups.
     identities: tuple[str, ...] = ()
     #: With any key here, only a backup that one of them signed is restored.
     trusted_keys: tuple[TrustedKey, ...] = ()
     deadline_seconds: float = DEFAULT_DEADLINE
+
+    @property
+    def own_backups(self) -> OwnBackups | None:
+        """The cluster's own folder: the document's, that of the safety backup, or that of the source."""
+        place = self.safety or self.source
+        if self.own or place is None or place.prefix.split("/")[-2:] != [self.namespace, self.name]:
+            return self.own
+        return OwnBackups(location=place, signing_key=self.signing_key)
 
 
 def to_environment(settings: RestoreSettings) -> dict[str, str]:

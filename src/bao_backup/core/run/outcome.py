@@ -79,6 +79,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     keys: KeysProof | None = None
     #: The newest backup that holds far less than the one before it, until somebody accepts that.
     shrunk: str = ""
+    #: That loss for people, with the restore that probably caused it. Earlier releases do not say.
+    loss: str = ""
     #: Both sides of the newest fork, for people, until somebody accepts it.
     forked: str = ""
     #: Whether the backup is plain, and recent ones in its target are encrypted.
@@ -115,6 +117,11 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     recovery_seconds: float = 0.0
     #: Who ran it: "system:serviceaccount:vault:prod-backup-serviceaccount", or "alice@host".
     by: str = ""
+
+    @property
+    def loss_in_words(self) -> str:
+        """The loss that waits for `accept`. Empty if there is none."""
+        return self.loss or (self.shrunk and f"{self.shrunk} has shrunk")
 
     @property
     def succeeded(self) -> bool:

@@ -230,6 +230,7 @@ def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
         safety_key=_whole_key(result.safety_key),
         location=result.location if _size(result.location) <= room.line else "",
         shrunk=_cut(result.shrunk, room.line),
+        loss=result.loss if room.lines and _size(result.loss) <= room.message // 2 else "",
         forked=_cut(result.forked, room.line),
         sha256=_cut(result.sha256, _LONGEST_NAME),
         server_version=_cut(result.server_version, _LONGEST_NAME),

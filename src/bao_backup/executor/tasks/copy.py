@@ -18,7 +18,6 @@ from bao_backup.core.catalog.copies import (
     offered_by_fallback,
     wanted_copies,
 )
-from bao_backup.core.catalog.holds import describe_mark
 from bao_backup.core.catalog.listing import age_order, count_damaged
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.retention import sparing
@@ -49,7 +48,7 @@ from bao_backup.executor.tasks.copy_route import (
 from bao_backup.executor.tasks.verdicts import result_of_verdicts
 from bao_backup.flows.backup.first_run import missing
 from bao_backup.flows.catalog.copy import is_same_place
-from bao_backup.flows.catalog.holds.read import describe_fork
+from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
 from bao_backup.flows.catalog.sharing import describe_sharing
 from bao_backup.flows.catalog.verify import VerifiedBackup
 from bao_backup.flows.run_context import RunContext
@@ -120,6 +119,7 @@ class Holds(NamedTuple):
 
     shrunk: str = ""
     forked: str = ""
+    loss: str = ""
 
 
 @dataclass(frozen=True)
@@ -270,7 +270,9 @@ def not_due(order: CopyOrder, planned: CopyPlan) -> Copied:
 def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
     """The marks among a target's backups."""
     shrunk = next((backup.key for backup in backups if backup.shrunk), "")
-    return Holds(shrunk.rpartition("/")[2], describe_fork(target.store, backups))
+    return Holds(
+        shrunk.rpartition("/")[2], describe_fork(target.store, backups), describe_loss(target.store, backups)
+    )
 
 
 def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
@@ -286,9 +288,7 @@ def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
             finished=finished,
             warnings=done.warnings,
         )
-    return msgspec.structs.replace(
-        result, shrunk=done.holds.shrunk, forked=done.holds.forked, damaged=done.damaged
-    )
+    return msgspec.structs.replace(result, **done.holds._asdict(), damaged=done.damaged)
 
 
 def _describe_success(done: Copied) -> str:
@@ -456,7 +456,7 @@ def _describe_own_holds(
     known = {plain_key(backup.key) for source in sources for backup in source.backups if backup.marked}
     own = next((copy for copy in copies if copy.marked and plain_key(copy.key) not in known), None)
     if own is not None:
-        what = describe_fork(second.store, [own]) or describe_mark(own)
+        what = describe_fork(second.store, [own]) or describe_loss(second.store, [own])
         command = f"bao-backup accept {own.key.rpartition('/')[2]}"
         yield f"in {second.location}, {what}; retention there is on hold until you run {command}"
 

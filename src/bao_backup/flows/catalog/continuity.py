@@ -10,18 +10,25 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup import __version__
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.catalog.attestation import AttestationKind, PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.continuity import Mark, break_of, has_forked, is_certainly_earlier, side_of
+from bao_backup.core.catalog.continuity import (
+    Mark,
+    break_of,
+    has_forked,
+    is_caused_by,
+    is_certainly_earlier,
+    side_of,
+)
 from bao_backup.core.catalog.doubts import doubt_about
-from bao_backup.core.catalog.evidence import ForkedBackup, ShrunkBackup
-from bao_backup.core.catalog.names import KINDS_BY_NAME, parse_key, plain_key
+from bao_backup.core.catalog.evidence import ForkedBackup, PastRestore, ShrunkBackup, UndoneBackup
+from bao_backup.core.catalog.names import KINDS_BY_NAME, named_statements, parse_key, plain_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
-from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectExistsError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.snapshot.inventory_change import Peak, follow_peaks, lost_areas, lost_since, outermost
-from bao_backup.flows.catalog.attestations import attest
+from bao_backup.flows.catalog.attestations import attest, read_statement
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.ports import Store
@@ -71,6 +78,13 @@ def compare_with_predecessors(
     # A long outage leaves many relayed ones, and each was compared with the one before it.
     surplus = {backup.key for backup in [b for b in earlier if b.relayed][_MAX_PREDECESSORS:]}
     predecessors = _Predecessors(store, receipt, taken, [b for b in earlier if b.key not in surplus], trusted)
+
+    def with_cause(mark: ShrunkBackup, before: Receipt) -> ShrunkBackup:
+        undone = _last_restore(store, next(b for b in earlier if b.key == before.key), trusted)
+        if undone is None or not is_caused_by(mark, undone, receipt, percent):
+            return mark
+        return replace(mark, restore=PastRestore(time=undone.time, restored=undone.restored))
+
     comparison, index_compared, loss_compared = Comparison(), False, False
     for before in predecessors:
         if not index_compared and is_certainly_earlier(before, receipt):
@@ -79,6 +93,7 @@ def compare_with_predecessors(
             index_compared = before.compared or comparison.forked is not None
         if not loss_compared:
             shrunk, peaks = _find_loss(before, receipt, percent, now)
+            shrunk = shrunk and with_cause(shrunk, before)
             comparison = comparison._replace(shrunk=shrunk, peaks=peaks)
             loss_compared = before.compared or shrunk is not None
         if index_compared and loss_compared:
@@ -163,6 +178,14 @@ class _Predecessors:
             return replace(receipt, compared=False)
         self.found += 1
         return receipt
+
+
+def _last_restore(store: Store, backup: StoredBackup, trusted: Sequence[PublicKey]) -> UndoneBackup | None:
+    """The last restore while this was the newest backup. None without a statement that counts."""
+    for name in named_statements(backup.attestations, {AttestationKind.UNDONE})[-1:]:
+        with suppress(ObjectNotFoundError, ObjectArchivedError, VerificationError):
+            return read_statement(store, name, UndoneBackup, trusted).predicate
+    return None
 
 
 def _fork_mark(before: Receipt, after: Receipt, now: datetime) -> ForkedBackup:

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.continuity import Mark, break_of, is_explained
-from bao_backup.core.catalog.evidence import ShrunkBackup
+from bao_backup.core.catalog.continuity import Mark, break_of, describe_restore, is_explained
+from bao_backup.core.catalog.evidence import PastRestore, ShrunkBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.target_url import format_target_url
@@ -47,6 +47,8 @@ class InventoryWatch:
         self.lost: tuple[AreaChange, ...] = ()
         #: The key of the last backup that held it.
         self.previous = ""
+        #: The restore that probably caused the loss.
+        self.restore: PastRestore | None = None
         #: Why it was not compared. Empty: it was.
         self.fault = ""
         #: The cluster's backups at the comparison. None: they could not be listed.
@@ -69,6 +71,9 @@ class InventoryWatch:
         losses = (area.loss_in_words for area in self.lost)
         accept = f"bao-backup accept {key.rpartition('/')[2]}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
+        if self.restore is not None:
+            # The cause comes first: a manager keeps only a few warnings.
+            return (f"this backup has shrunk, and {describe_restore(self.restore)}; {hold}", *losses)
         return (*losses, f"the paths of these mounts: {command}", hold)
 
     def compare(self, receipt: Receipt) -> Receipt:
@@ -87,7 +92,7 @@ class InventoryWatch:
             for mark in self._new_marks(receipt.key, found.marks, self.backups):
                 write_mark(self._store, receipt.key, receipt.sha256, mark, self._signing_key)
                 if isinstance(mark, ShrunkBackup):
-                    self.lost, self.previous = mark.areas, mark.previous
+                    self.lost, self.previous, self.restore = mark.areas, mark.previous, mark.restore
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
             self.fault = f"not compared with the backup before: {known.why}"

@@ -29,8 +29,9 @@ from bao_backup.cli.selection.target import (
 )
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.continuity import AFTER_RESTORE
 from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import parse_attestation_key, plain_key
+from bao_backup.core.catalog.names import named_statements, parse_attestation_key, plain_key
 from bao_backup.core.catalog.selection import Selection, good_backups, of_one_slot
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.base import one_line
@@ -38,6 +39,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
 from bao_backup.flows.catalog.find import LATEST, native_first
+from bao_backup.flows.catalog.holds.read import describe_loss
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.catalog.sharing import describe_sharing
@@ -167,6 +169,7 @@ def _list_one(source: ClusterSelection, selection: Selection, output: str) -> No
     print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL)
     print_message(f"{_count(backups)} in {selected.store.location}/{selected.prefix}, {_size(backups)}")
     _tell_left_out(len(every) - len(backups))
+    _tell_of_restore(selected.store, every)
     if count := sum(backup.archived for backup in backups):
         print_message(f"{count} archived: bao-backup download KEY prints the command that thaws one")
 
@@ -227,6 +230,14 @@ def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection
     print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
     print_message(f"{_count(backups)} in {count_in_words(len(answered), 'target')}, {_size(backups)}")
     _tell_left_out(len(every) - len(backups))
+    _tell_of_restore(answered[0].store, answered[0].backups)
+
+
+def _tell_of_restore(store: Store, backups: Sequence[StoredBackup]) -> None:
+    """Explain the state "shrunk" after a restore. Without one, the listing stays the only request."""
+    undone = any(named_statements(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
+    if undone and AFTER_RESTORE in (loss := describe_loss(store, backups)):
+        print_message(one_line(loss))
 
 
 def _list_all(source: ClusterSelection, selection: Selection, output: str) -> None:

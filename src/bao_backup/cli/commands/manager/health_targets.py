@@ -32,7 +32,7 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_at
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.catalog.find import find_newest
-from bao_backup.flows.catalog.holds.read import describe_fork
+from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
 from bao_backup.flows.catalog.sizes import find_wrong_sizes
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
@@ -127,8 +127,8 @@ def ask_targets(
         there = target.select()
         backups = there.backups()
         newest, refused = find_newest(there.store, backups, there.trusted, now)
-        fork = describe_fork(there.store, backups)
-        return SeenTarget(backups, newest, refused, fork=fork, signed=bool(there.trusted))
+        fork, loss = describe_fork(there.store, backups), describe_loss(there.store, backups)
+        return SeenTarget(backups, newest, refused, fork=fork, loss=loss, signed=bool(there.trusted))
 
     def compare(target: WatchedTarget, seen: SeenTarget, doubtful: list[StoredBackup]) -> SeenTarget:
         return seen._replace(wrong_sizes=find_wrong_sizes(target.select().store, doubtful))

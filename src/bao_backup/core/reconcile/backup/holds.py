@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from bao_backup.core.catalog.continuity import advice_on_loss
+from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result
 
@@ -12,7 +14,7 @@ def record_holds(current: Round, result: Result, *, by_fallback: bool) -> None:
     """Record what a backup run found. The conditions are about the primary target: a fallback ends none."""
     for type_, message in _messages(result).items():
         if message:
-            _set(current, type_, type_, message, result)
+            _set(current, type_, type_, _where(current) + message, result)
         elif not by_fallback:
             current.remove_condition(type_)
 
@@ -40,14 +42,20 @@ def forget_holds(current: Round, target: str) -> None:
         current.remove_condition(f"{reason}-{target}")
 
 
+def _where(current: Round) -> str:
+    """Names the target that took the last backup, if the cluster has several."""
+    backup, last = (
+        current.document.spec.backup if current.document else None,
+        current.status.last_successful_backup,
+    )
+    return f"in the target {last.target or PRIMARY}, " if backup and backup.secondaries and last else ""
+
+
 def _messages(result: Result) -> dict[str, str]:
     """The message of each condition. Empty if it does not hold."""
-    shrunk = (
-        f"{result.shrunk} has shrunk; retention drops no older backup: "
-        "look at it with bao-backup diff, then bao-backup accept"
-    )
+    loss = result.loss_in_words
     return {
-        INVENTORY_DROPPED: shrunk if result.shrunk else "",
+        INVENTORY_DROPPED: f"{loss}; retention drops no older backup; {advice_on_loss(loss)}" if loss else "",
         CLUSTER_FORKED: f"{result.forked}; retention is on hold" if result.forked else "",
     }
 

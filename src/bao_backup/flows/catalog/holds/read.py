@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.attestation import MAXIMUM_ATTESTATION_SIZE, AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.continuity import Mark, describe_break
+from bao_backup.core.catalog.continuity import Mark, describe_break, describe_restore
 from bao_backup.core.catalog.evidence import DamagedBackup, ForkedBackup, ShrunkBackup
 from bao_backup.core.catalog.holds import (
     MARKS,
@@ -102,6 +102,26 @@ def describe_fork(store: Readable, backups: Iterable[StoredBackup]) -> str:
     except StorageError:  # the mark holds by its name, so people must hear of it anyway
         sides = _UNREADABLE
     return f"{describe_mark(forked)}: {sides}"
+
+
+def describe_loss(store: Readable, backups: Iterable[StoredBackup]) -> str:
+    """The newest loss that nobody has accepted. Empty if there is none, which reads nothing.
+
+    One that a restore caused comes last: it must not hide one that nobody can explain.
+    """
+    explained = ""
+    for backup in (backup for backup in backups if backup.shrunk):
+        *_, name = named_statements(backup.attestations, {AttestationKind.SHRUNK})
+        loss, mark = f"{backup.key.rpartition('/')[2]} has shrunk", None
+        with suppress(StorageError):  # the mark holds by its name, so people must hear of it anyway
+            mark = read_break(store, name)
+        if not isinstance(mark, ShrunkBackup):
+            return loss
+        loss += f" since {mark.previous.rpartition('/')[2]}"
+        if mark.restore is None:
+            return loss
+        explained = explained or f"{loss}; {describe_restore(mark.restore)}"
+    return explained
 
 
 def _damage(store: Readable, name: AttestationName) -> Hold:

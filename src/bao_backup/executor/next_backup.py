@@ -1,0 +1,97 @@
+"""The steps around a restore that concern the cluster's next backup. None of them can fail the restore."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from bao_backup.blocking import within
+from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.restore.settings import BackupLocation, OwnBackups
+from bao_backup.flows.restore.next_backup import find_newest_backup, forecast_loss, record_restore
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Store
+from bao_backup.wiring import signing_key_of
+
+P = TypeVar("P", bound=Proposal)
+#: Seconds that the target has for each step. In a disaster it may be down, and the restore must not wait.
+TIMEOUT = 10.0
+
+
+class NextBackup:
+    """Warns before a restore that the next backup will have shrunk, and records the cause afterwards.
+
+    Attributes:
+        warnings: for the result of a restore that was sent.
+    """
+
+    def __init__(
+        self, own: OwnBackups | None, open_store: Callable[[BackupLocation], Store], context: RunContext
+    ) -> None:
+        self._own = own
+        self._open_store = open_store
+        self._context = context
+        #: The proposal, if the target has answered.
+        self._proposal: Proposal | None = None
+        self._forecast: tuple[str, ...] = ()
+        self.warnings: tuple[str, ...] = ()
+
+    def with_forecast(self, proposal: P) -> P:
+        """The proposal with the warning, if one is due."""
+        if (own := self._own) is None:
+            return proposal
+
+        def compare() -> str:
+            newest = find_newest_backup(self._open_store(own.location), own.location.prefix)
+            return forecast_loss(newest, proposal, own.drop_percent) if newest else ""
+
+        try:
+            forecast = within(TIMEOUT, compare)
+        except Exception as error:  # noqa: BLE001 - not even a defect here may stop a restore
+            self._context.reporter.report(f"not compared with the cluster's newest backup: {_why(error)}")
+            return proposal
+        self._proposal, self._forecast = proposal, (forecast,) if forecast else ()
+        return replace(proposal, warnings=(*proposal.warnings, *self._forecast))
+
+    @contextmanager
+    def recording(self, hold: Callable[[], AbstractContextManager[None]]) -> Iterator[None]:
+        """Record the restore that the block sends, while `hold` still keeps backups from starting."""
+        with hold():
+            try:
+                yield
+            except (RestoreSealedError, NodesNotJoinedError, RestoreUnknownError):
+                self._record()
+                raise
+            self._record()
+
+    def _record(self) -> None:
+        own, proposal = self._own, self._proposal
+        if own is None or proposal is None:
+            return
+
+        def write() -> None:
+            store = self._open_store(own.location)
+            # A backup may have run while a person read the proposal.
+            if newest := find_newest_backup(store, own.location.prefix):
+                record_restore(store, newest, proposal, self._context.clock.now(), signing_key_of(own))
+
+        self.warnings = self._forecast
+        try:
+            within(TIMEOUT, write)
+        except Exception as error:  # noqa: BLE001 - the server has the backup
+            unrecorded = f"the restore was not recorded in the cluster's target: {_why(error)}"
+            if self._forecast:
+                self.warnings += (f"that finding will not name this restore as its cause; {unrecorded}",)
+            else:
+                self._context.reporter.report(unrecorded)
+
+
+def _why(error: Exception) -> str:
+    if isinstance(error, TimeoutError):
+        return f"no answer within {TIMEOUT:g} s"
+    return (error if isinstance(error, BaoBackupError) else InternalError.unforeseen("restore", error)).why

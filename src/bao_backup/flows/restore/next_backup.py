@@ -1,0 +1,75 @@
+"""Foresees that the first backup after a restore will have shrunk, and tells that backup's run why."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from datetime import datetime
+from typing import NamedTuple
+
+from bao_backup import __version__
+from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.evidence import UndoneBackup
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.errors.storage import ObjectExistsError
+from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.snapshot.inventory_change import AreaChange, lost_areas, lost_since, outermost
+from bao_backup.core.text import count_in_words
+from bao_backup.flows.catalog.attestations import attest
+from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.ports import Store
+
+
+class NewestBackup(NamedTuple):
+    """The backup that the cluster's next one will be compared with."""
+
+    backup: StoredBackup
+    receipt: Receipt
+
+    def undone_by(self, proposal: Proposal, percent: int) -> tuple[AreaChange, ...]:
+        """The areas of which the restore takes away more than `percent`."""
+        before, after = self.receipt, proposal.contents.inventory
+        at_once = lost_areas(before.inventory, after, percent)
+        return outermost((*at_once, *lost_since(before.peaks, after, percent)))
+
+
+def find_newest_backup(store: Store, prefix: str) -> NewestBackup | None:
+    """The cluster's newest good backup. Raises StorageError and VerificationError."""
+    newest = next(good_backups(catalogue(store.list(prefix), prefix)), None)
+    return NewestBackup(newest, read_receipt(store, newest.key)) if newest else None
+
+
+def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str:
+    """The warning that the next backup will have shrunk. Empty if it will not."""
+    areas = newest.undone_by(proposal, percent)
+    if not areas:
+        return ""
+    name = newest.backup.key.rpartition("/")[2]
+    lost = count_in_words(sum(area.lost for area in areas), "record")
+    return (
+        f"the restored data lacks {lost} that the newest backup {name} holds, "
+        "so expect the finding InventoryDropped with the cluster's next backup; "
+        "retention then keeps all older backups until you accept that one"
+    )
+
+
+def record_restore(
+    store: Store, newest: NewestBackup, proposal: Proposal, now: datetime, signing_key: SigningKey | None
+) -> None:
+    """Write beside the newest backup what the restore took away, if anything. Raises StorageError."""
+    areas = newest.undone_by(proposal, 0)  # the run knows its own limit
+    # The way back from an earlier restore takes nothing away, and replaces that one's statement.
+    if not areas and not named_statements(newest.backup.attestations, {AttestationKind.UNDONE}):
+        return
+    undone = UndoneBackup(
+        time=now,
+        restored=proposal.stored.key.rpartition("/")[2],
+        areas=areas,
+        servers=proposal.members or (),
+        tool=f"bao-backup {__version__}",
+    )
+    with suppress(ObjectExistsError):  # another start of the same run
+        attest(store, AttestationKind.UNDONE, newest.backup.key, newest.receipt.sha256, undone, signing_key)
