@@ -12,8 +12,7 @@ from typing import NamedTuple
 
 import click
 
-from bao_backup.cli.printed_commands import PROGRAM, CommandLine, format_words, options_by_name
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.cli.printed_commands import PROGRAM, CommandLine, find_command, format_words, options_by_name
 
 #: A command after "run: " was built in full by `printed_commands`.
 _MENTION = re.compile(rf"(?<![\w/`-])(?<!run: ){PROGRAM}(?= [a-z])")
@@ -66,29 +65,13 @@ class HintCompleter:
                 text = f"{text[: mention.end]} {format_words(options)}{text[mention.end :]}"
         return text
 
-    def _find_command(self, words: Sequence[str]) -> tuple[tuple[str, ...], click.Command]:
-        """The command that the first words name, with these words."""
-        command: click.Command = self._program
-        path: tuple[str, ...] = ()
-        for word in words:
-            if not isinstance(command, click.Group):
-                break
-            try:
-                below = command.get_command(click.Context(command), word)
-            except ConfigurationError:
-                break  # its extra is not installed, which the command itself will say
-            if below is None:
-                break
-            command, path = below, (*path, word)
-        return path, command
-
     def _read_mention(self, text: str, start: int) -> _Mention | None:
         """The command that follows the program's name. None if the sentence is about the program itself."""
         matches: list[re.Match[str]] = []
         while match := _NEXT_WORD.match(text, matches[-1].end() if matches else start):
             matches.append(match)
         words = [match[1] for match in matches]
-        path, command = self._find_command(words)
+        path, command = find_command(self._program, words)
         if isinstance(command, click.Group):
             return None
         options, choices = options_by_name(command), _choices_of_arguments(command)
@@ -109,7 +92,7 @@ class HintCompleter:
         return _Mention(path, command, parameters, arguments, end)
 
     def _options_for(self, mention: _Mention, text: str) -> list[str]:
-        path, command = self._find_command(self._arguments)
+        path, command = find_command(self._program, self._arguments)
         if not path or path[0] in _WITHOUT_SELECTION or mention.parameters & _LOCATIONS:
             return []
         if f"{PROGRAM} {' '.join(mention.path)} --help" in text:

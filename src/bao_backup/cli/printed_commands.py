@@ -5,11 +5,13 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from typing import NamedTuple
 
 import click
 
 from bao_backup.cli.invocation import Invocation
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import PLACEHOLDER, ends_with_command, may_be_secret
 
 PROGRAM = "bao-backup"
@@ -109,7 +111,25 @@ def _without_pipe(word: str) -> str:
     return f"{before}{equals}{PLACEHOLDER}" if ends_with_command(file) else word
 
 
-def _parse_parts(arguments: Sequence[str], command: click.Command) -> Iterator[Part]:
+def find_command(group: click.Group, words: Sequence[str]) -> tuple[tuple[str, ...], click.Command]:
+    """The command below `group` that the first words name, with these words."""
+    command: click.Command = group
+    path: tuple[str, ...] = ()
+    for word in words:
+        if not isinstance(command, click.Group):
+            break
+        try:
+            below = command.get_command(click.Context(command), word)
+        except ConfigurationError:
+            break  # its extra is not installed, which the command itself will say
+        if below is None:
+            break
+        command, path = below, (*path, word)
+    return path, command
+
+
+def split_arguments(arguments: Sequence[str], command: click.Command) -> Iterator[Part]:
+    """Group the arguments into the command's options and other words. The parts may contain secrets."""
     options = options_by_name(command)
     words = iter(arguments)
     for word in words:
@@ -123,9 +143,18 @@ def _parse_parts(arguments: Sequence[str], command: click.Command) -> Iterator[P
         elif option.is_flag:
             yield Part(option.name or "", (word,))
         else:
-            value = next(words, "") if value is None else value
-            if option.name not in _SECRET_PARAMETERS:
-                yield Part(option.name or "", (name, _without_secret(option, value)))
+            values = islice(words, 1) if value is None else [value]
+            yield Part(option.name or "", (name, *values))
+
+
+def _parse_parts(arguments: Sequence[str], command: click.Command) -> Iterator[Part]:
+    options = options_by_name(command)
+    for part in split_arguments(arguments, command):
+        name, *values = part.words
+        if not part.parameter:
+            yield part
+        elif part.parameter not in _SECRET_PARAMETERS:
+            yield Part(part.parameter, (name, *(_without_secret(options[name], value) for value in values)))
 
 
 def _split_option(word: str, options: dict[str, click.Option]) -> tuple[str, str | None]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 import os
 import sys
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -14,6 +14,7 @@ from click.exceptions import NoArgsIsHelpError
 
 from bao_backup import __version__
 from bao_backup.blocking import HAND_OVER
+from bao_backup.cli.aliases import SUMMARY, add_option_aliases, expand_aliases
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.help import group_options
 from bao_backup.cli.invocation import Invocation, in_context
@@ -88,13 +89,16 @@ TASKS = {
 }
 COMMANDS = {name: about for commands in TASKS.values() for name, about in commands.items()}
 
-EPILOG = """\b
+EPILOG = f"""\b
 Examples:
   bao-backup check --config clusters.yaml
   bao-backup backup --config clusters.yaml
   bao-backup list --config clusters.yaml --cluster default/vault
   bao-backup verify --config clusters.yaml --all
   bao-backup serve --config /etc/bao-backup
+
+\b
+{SUMMARY}
 
 \b
 Every option has a variable: BAO_BACKUP_RESTORE_DEADLINE is that of
@@ -122,6 +126,7 @@ class Commands(click.Group):
         module = load(f"bao_backup.cli.commands.{COMMANDS[cmd_name][0]}")
         command: click.Command = getattr(module, cmd_name.replace("-", "_") + "_command")
         add_variables(command, cmd_name)
+        add_option_aliases(command)
         add_audit(command, cmd_name)
         bound_paths(command)
         group_options(command)
@@ -204,8 +209,23 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
     """
-    with completing_hints(partial(_complete_hints, arguments)):
-        return _call(arguments, restore_retry)
+    own = arguments[: arguments.index("--")] if "--" in arguments else arguments
+    verbose = not {"--verbose", "-v"}.isdisjoint(own) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
+    with ExitStack() as hints:
+        try:
+            arguments = expand_aliases(program, arguments)
+            hints.enter_context(completing_hints(partial(_complete_hints, arguments)))
+            return _dispatch(arguments, Invocation(verbose, restore_retry, tuple(arguments)))
+        except NoArgsIsHelpError as error:
+            error.show()
+            return 1
+        except BrokenPipeError:
+            # The reader of our output has closed the pipe.
+            discard_output()
+            return 0
+        except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
+            withhold_names(error)
+            return print_error(as_our_error(error), verbose=verbose)
 
 
 def _complete_hints(arguments: list[str], text: str) -> str:
@@ -214,23 +234,6 @@ def _complete_hints(arguments: list[str], text: str) -> str:
     from bao_backup.cli.hints import HintCompleter  # most runs print no hint
 
     return HintCompleter(program, arguments)(text)
-
-
-def _call(arguments: list[str], restore_retry: RestoreRetryPolicy | None) -> int:
-    own = arguments[: arguments.index("--")] if "--" in arguments else arguments
-    verbose = not {"--verbose", "-v"}.isdisjoint(own) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
-    try:
-        return _dispatch(arguments, Invocation(verbose, restore_retry, tuple(arguments)))
-    except NoArgsIsHelpError as error:
-        error.show()
-        return 1
-    except BrokenPipeError:
-        # The reader of our output has closed the pipe.
-        discard_output()
-        return 0
-    except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
-        withhold_names(error)
-        return print_error(as_our_error(error), verbose=verbose)
 
 
 def as_our_error(error: Exception) -> BaoBackupError:

@@ -118,7 +118,7 @@ def test_the_backup_that_a_check_is_for(
     ("arguments", "why"),
     [
         (("--credentials", "x"), "--credentials needs --target"),
-        ((), "--config is missing, and no variable of a Job is set"),
+        ((), "--config is missing, and BAO_BACKUP_CONFIG is not set"),
         (("--wait", "-1", "--target", "file:///tmp"), "-1"),
     ],
 )

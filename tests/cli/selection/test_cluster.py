@@ -74,7 +74,7 @@ def test_no_configuration_at_all(command: Command) -> None:
     """Without options and variables, the error says what to give."""
     answer = command("list", config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert "give --config FILE with the cluster's document, or --target URL" in answer.complaint
+    assert "give --config ./clusters.yaml, or --target with a folder or a URL" in answer.complaint
     assert "BACKUP_JWT_AUTH_ROLE" not in answer.complaint
 
 

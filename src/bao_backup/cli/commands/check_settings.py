@@ -14,7 +14,7 @@ from bao_backup.cli.selection.cluster import (
 )
 from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options
-from bao_backup.cli.selection.target import GIVE, open_target
+from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.without_document import cluster_of_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.secondary import PRIMARY
@@ -92,7 +92,7 @@ def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: fl
 def _configured(source: ClusterSelection) -> tuple[RunSettings, Schedule | None, bool]:
     """A run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
     if source.config is None:
-        return load_settings(None, source.cluster, source.secrets, GIVE), None, False
+        return load_settings(None, source.cluster, source.secrets), None, False
     with open_document(source.config, source.cluster) as whole:
         document = document_at(whole, source.target_name)
         settings = settings_from_document(document, secrets_beside(source.config, source.secrets))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import os
+import shlex
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
@@ -15,6 +16,7 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.cli.invocation import read_once
+from bao_backup.cli.selection.typed_target import url_of_option
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
@@ -35,7 +37,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 #: In a Job, one of these variables is set.
 _SIGNS_OF_A_JOB = ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_CONFIG")
-_GIVE_CONFIG = "give --config FILE with the cluster's document, or set the variables of a Job"
+#: What `init` writes. It is never read unasked: a document can send files to any host.
+_USUAL_DOCUMENT = "clusters.yaml"
 
 verbose_option = click.option(
     "--verbose",
@@ -62,7 +65,7 @@ def source_options(command: F) -> F:
             type=click.Path(path_type=Path),
             envvar="BAO_BACKUP_CONFIG",
             help="File or folder with OpenBaoCluster documents; - for standard input. Default:"
-            " BAO_BACKUP_CONFIG, or else the variables of a Job.",
+            " BAO_BACKUP_CONFIG.",
         ),
         click.option(
             "--cluster",
@@ -116,6 +119,8 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
             options["target"] = None
             if not _by_hand(given_as("credentials")):
                 options["credentials"] = None
+        if options["target"]:
+            options["target"] = url_of_option(options["target"])
         names = ("config", "cluster", "secrets", "target", "target_name", "credentials", "trusted_keys")
         source = ClusterSelection(
             **{name: options.pop(name) for name in names},
@@ -133,8 +138,8 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         "--target",
         metavar="URL",
         envvar="BAO_BACKUP_TARGET",
-        help=f"Location of the backups, without a document: {', '.join(each.facts.url for each in Provider)};"
-        " ?endpoint=URL&region=NAME&pathStyle=true if needed.",
+        help=f"Location of the backups, without a document: {', '.join(each.facts.url for each in Provider)},"
+        " or a folder; ?endpoint=URL&region=NAME&pathStyle=true if needed.",
     )
     named = click.option(
         "--target-name",
@@ -198,21 +203,29 @@ def check_together(source: ClusterSelection) -> None:
         raise ConfigurationError(doing, "--credentials needs --target", hint=hint)
 
 
-def load_settings(
-    config: Path | None, cluster: str | None, secrets: Path | None, hint: str = _GIVE_CONFIG
-) -> RunSettings:
-    """Load the settings of the selected cluster. `hint` tells people how to select a cluster."""
+def load_settings(config: Path | None, cluster: str | None, secrets: Path | None) -> RunSettings:
+    """Load the settings of the selected cluster."""
     if config is not None:
         return load_document(config, cluster, secrets)[0]
     if cluster is not None:
-        raise ConfigurationError(f"find the cluster {cluster}", "--cluster needs --config", hint=hint)
-    if not any(os.environ.get(name) for name in _SIGNS_OF_A_JOB):
         raise ConfigurationError(
-            "find the configuration",
-            "--config is missing, and no variable of a Job is set",
-            hint=hint,
+            f"find the cluster {cluster}", "--cluster needs --config", hint=_how_to_select()
         )
+    if not any(os.environ.get(name) for name in _SIGNS_OF_A_JOB):
+        why = "--config is missing, and BAO_BACKUP_CONFIG is not set"
+        raise ConfigurationError("find the configuration", why, hint=_how_to_select())
     return from_environment(os.environ)
+
+
+def _how_to_select() -> str:
+    """The next step for a command that was given no cluster."""
+    context = click.get_current_context(silent=True)
+    takes_target = context is None or any(option.name == "target" for option in context.command.params)
+    target = ", or --target with a folder or a URL such as s3://BUCKET/PREFIX" if takes_target else ""
+    if os.path.isfile(_USUAL_DOCUMENT):
+        export = f"export BAO_BACKUP_CONFIG={shlex.quote(os.path.abspath(_USUAL_DOCUMENT))}"
+        return f"give --config ./{_USUAL_DOCUMENT}{target}; to use that file for every command: {export}"
+    return f"give --config FILE{target}; bao-backup init writes a first configuration"
 
 
 def with_trusted_keys(settings: RunSettings, source: ClusterSelection) -> RunSettings:

@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from bao_backup.flows.catalog.stand_ins import Copies
 
 __all__ = [
-    "GIVE",
     "OpenTarget",
     "SelectedBackups",
     "describe_others",
@@ -60,7 +59,6 @@ __all__ = [
     "signing_file_of",
 ]
 
-GIVE = "give --config FILE with the cluster's document, or --target URL of the bucket, as s3://BUCKET/PREFIX"
 #: How many cluster names an error lists.
 NAMED = 20
 #: How many objects are searched for snapshots of other tools. A shared bucket may hold millions.
@@ -109,7 +107,7 @@ def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: boo
     """The cluster in the primary target, or in that of --target-name."""
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     if source.config is None:
-        settings, spec = load_settings(None, source.cluster, source.secrets, GIVE), None
+        settings, spec = load_settings(None, source.cluster, source.secrets), None
     else:
         settings, spec = load_document(
             source.config, source.cluster, source.secrets, task, source.target_name
@@ -249,7 +247,7 @@ def _settings_of_target(source: ClusterSelection) -> RunSettings:
     if source.config is not None and source.target_name:
         return load_document(source.config, source.cluster, source.secrets, None, source.target_name)[0]
     if source.config is None or source.cluster is not None:
-        return load_settings(source.config, source.cluster, source.secrets, GIVE)
+        return load_settings(source.config, source.cluster, source.secrets)
     every = load_settings_of_all(source.config, source.secrets)
     targets = {_place_of(settings): settings for settings in every}
     if len(targets) > 1:

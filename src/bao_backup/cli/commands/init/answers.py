@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import os
-import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
-from urllib.parse import quote, unquote
 
 import msgspec
 import yaml
@@ -18,7 +15,6 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import parse_target_url
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
@@ -29,7 +25,6 @@ from bao_backup.wiring import connect
 NAME = "openbao"
 #: How many of the next scheduled backups are shown.
 SLOTS = 3
-_VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 _HEAD = "# What bao-backup backs up, to where, and when. Made by `bao-backup init`.\n" + SCHEMA_COMMENT
 #: The comment above each field of the document, by the beginning of its line.
 _COMMENTS = {
@@ -50,27 +45,6 @@ def format_document(connection: ConnectionSpec, backup: Mapping[str, Any]) -> st
         indent = field.removesuffix(field.lstrip())
         text = text.replace(f"\n{field}:", f"\n{indent}# {comment}\n{field}:")
     return _HEAD + text
-
-
-def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
-    """The URL of a typed target. No shell has seen it, so a folder may have quotes, `~` and variables."""
-    if len(answer) > 1 and answer[0] == answer[-1] and answer[0] in "\"'":
-        answer = answer[1:-1]
-    path, mark, options = answer, "", ""
-    if answer.startswith("file://"):
-        escaped, mark, options = answer.removeprefix("file://").partition("?")
-        path = unquote(escaped)
-        if "#" in escaped or not re.search(r"^[.~]|\$", path):
-            return answer
-    if not path.startswith(("/", ".", "~", "$")):
-        return answer
-    if not os.path.isdir(path):
-        expanded = _VARIABLE.sub(lambda name: environment.get(name[1] or name[2], name[0]), path)
-        path = os.path.expanduser(expanded)
-    if path.startswith(("~", "$")) or "://" in path:
-        why, hint = "its beginning does not expand to a folder", "type the folder's full path, or a URL"
-        raise ConfigurationError("read the target", why, hint=hint)
-    return f"file://{quote(os.path.abspath(path), errors='surrogateescape')}{mark}{options}"
 
 
 def target_fields(url: str, region: str) -> dict[str, Any]:

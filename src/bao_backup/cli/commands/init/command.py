@@ -17,7 +17,6 @@ from bao_backup.cli.commands.init.answers import (
     missing_keys,
     next_slots,
     target_fields,
-    target_url_of,
     try_server,
     try_target,
 )
@@ -27,6 +26,7 @@ from bao_backup.cli.commands.init.questions import COUNT, DOING, Questions
 from bao_backup.cli.commands.init.receiver import ask_receivers
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server import ServerOptions, select_connection, server_options
+from bao_backup.cli.selection.typed_target import target_url_of
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -66,7 +66,7 @@ secrets/openbao-approle; userpass and ldap read username and password.
 @click.option(
     "--login", type=click.Choice(list(METHODS)), default="token", show_default=True, help="How runs log in."
 )
-@click.option("--target", metavar="URL", help="Where backups go, as s3://BUCKET/PREFIX or file:///FOLDER.")
+@click.option("--target", metavar="URL", help="Where backups go, as s3://BUCKET/PREFIX or a folder.")
 @click.option("--schedule", metavar="CRON", default="0 2 * * *", show_default=True, help="Cron schedule.")
 @click.option(
     "--time-zone", metavar="NAME", default="UTC", show_default=True, help="Time zone of the schedule."

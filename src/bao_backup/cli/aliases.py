@@ -1,0 +1,118 @@
+"""The spellings that people bring from restic, kubectl and vault. All of them are declared here.
+
+The command line is rewritten before it is parsed, so commands, hints and the audit trail know one spelling.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+
+import click
+
+from bao_backup.cli.printed_commands import Part, find_command, options_by_name, split_arguments
+from bao_backup.cli.unquoted import refuse_split_secret
+from bao_backup.core.errors.configuration import ConfigurationError
+
+#: An option -> its other name, in every command that has the option. The help lists both.
+OPTION_ALIASES = {"--yes": "-y", "--max-count": "--keep-last"}
+JSON, LATEST = "--json", "--latest"
+#: The parameters of arguments that name a backup.
+_BACKUP_ARGUMENTS = frozenset({"key", "what", "old", "new", "first", "second"})
+#: A short ID, the start of a backup's name, or a key. Any other word may be a secret that lost its option.
+_BACKUP_NAME = re.compile(r"[0-9a-f]{1,8}|(pre-[a-z]+-)?\d{4}-\d\d[\w-]*|.*\.snap(\.age)?")
+
+#: For the help of the program.
+SUMMARY = """\
+Also understood: help [COMMAND], version, --json for -o json, --latest for the
+backup `latest`, restore BACKUP, and options before the command."""
+
+
+def add_option_aliases(command: click.Command) -> None:
+    """Give the options of this command, and of those below it, their other names. May be repeated."""
+    for below in command.commands.values() if isinstance(command, click.Group) else ():
+        add_option_aliases(below)
+    for name, option in options_by_name(command).items():
+        if name in OPTION_ALIASES and OPTION_ALIASES[name] not in option.opts:
+            option.opts.append(OPTION_ALIASES[name])
+
+
+def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
+    """The command line in the program's own spelling. Whatever is no alias stays, right or wrong."""
+    first = arguments[0] if arguments else ""
+    if first == "help":
+        return [*arguments[1:], "--help"]
+    if first == "version":
+        return ["--version", *arguments[1:]]
+    arguments = _with_command_first(program, arguments)
+    path, command = find_command(program, arguments)
+    if isinstance(command, click.Group):
+        return list(arguments)
+    parts = list(split_arguments(arguments[len(path) :], command))
+    _refuse_restic_union(parts)
+    options, expanded = options_by_name(command), parts
+    if "--output" in options:
+        expanded = [Part("output", ("--output", "json")) if _is(part, JSON) else part for part in expanded]
+    if LATEST not in options:
+        expanded = _with_latest_argument(expanded, command)
+    if path == ("restore",):
+        refuse_split_secret(command, _words(expanded))  # before a stray word becomes the value of an option
+        expanded = list(map(_as_restore_option, expanded))
+    return list(arguments) if expanded == parts else [*path, *_words(expanded)]
+
+
+def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Sequence[str]:
+    """Move the options that stand before a command, or before a subcommand, behind it."""
+    group_path, group = find_command(program, arguments)
+    rest = arguments[len(group_path) :]
+    if not isinstance(group, click.Group) or not rest or not rest[0].startswith("-"):
+        return arguments
+    for start in range(1, len(rest)):
+        path, command = find_command(group, rest[start:])
+        if not path:
+            continue
+        # The last part shows whether the command's name is in fact the value of an option.
+        *leading, last = split_arguments(rest[: start + 1], command)
+        if not last.parameter and all(part.parameter or _is(part, JSON) for part in leading):
+            return [*group_path, *path, *rest[:start], *rest[start + len(path) :]]
+    return arguments
+
+
+def _with_latest_argument(parts: list[Part], command: click.Command) -> list[Part]:
+    """Turn --latest into the argument `latest`."""
+    names = [parameter.name for parameter in command.params if isinstance(parameter, click.Argument)]
+    backups = _BACKUP_ARGUMENTS.intersection(names)
+    latest = Part("", ("latest",))
+    if len(backups) > 1:  # the order says which of them it is
+        return [latest if _is(part, LATEST) else part for part in parts]
+    others = [part for part in parts if not _is(part, LATEST)]
+    return [latest, *others] if backups and others != parts else parts
+
+
+def _as_restore_option(part: Part) -> Part:
+    """Turn the argument of `restore BACKUP` into the option that selects this backup."""
+    word = part.words[0]
+    if part.parameter or word.startswith("-"):
+        return part
+    if word == "latest":
+        return Part("latest", (LATEST,))
+    if os.path.isfile(word):
+        return Part("file", ("--from", word))
+    return Part("key", ("--key", word)) if _BACKUP_NAME.fullmatch(word) else part
+
+
+def _refuse_restic_union(parts: Sequence[Part]) -> None:
+    if {"--keep-last", "--max-age"} <= {part.words[0] for part in parts if part.parameter}:
+        why = "restic keeps a backup that either rule keeps, and bao-backup only one that both keep"
+        hint = "use --min-keep N to keep the newest N at any age, or --max-count N to keep at most N"
+        raise ConfigurationError("combine --keep-last with --max-age", why, hint=hint)
+
+
+def _is(part: Part, flag: str) -> bool:
+    """Whether the part is this flag, which the command does not have."""
+    return part == Part("", (flag,))
+
+
+def _words(parts: Sequence[Part]) -> list[str]:
+    return [word for part in parts for word in part.words]

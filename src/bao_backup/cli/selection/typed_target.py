@@ -1,0 +1,41 @@
+"""Turns a folder that was typed as a target into its URL."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from urllib.parse import quote, unquote
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.file_names import may_be_secret
+
+_VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
+
+
+def url_of_option(target: str) -> str:
+    """The URL for the value of --target. What is neither a folder nor spelled like one stays as it is."""
+    if "://" in target or may_be_secret(target):
+        return target
+    return target_url_of(target, os.environ)
+
+
+def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
+    """The URL of a typed target. No shell has seen it, so a folder may have quotes, `~` and variables."""
+    if len(answer) > 1 and answer[0] == answer[-1] and answer[0] in "\"'":
+        answer = answer[1:-1]
+    path, mark, options = answer, "", ""
+    if answer.startswith("file://"):
+        escaped, mark, options = answer.removeprefix("file://").partition("?")
+        path = unquote(escaped)
+        if "#" in escaped or not re.search(r"^[.~]|\$", path):
+            return answer
+    if not (path.startswith(("/", ".", "~", "$")) or os.path.isdir(path)):
+        return answer
+    if not os.path.isdir(path):
+        expanded = _VARIABLE.sub(lambda name: environment.get(name[1] or name[2], name[0]), path)
+        path = os.path.expanduser(expanded)
+    if path.startswith(("~", "$")) or "://" in path:
+        why, hint = "its beginning does not expand to a folder", "type the folder's full path, or a URL"
+        raise ConfigurationError("read the target", why, hint=hint)
+    return f"file://{quote(os.path.abspath(path), errors='surrogateescape')}{mark}{options}"

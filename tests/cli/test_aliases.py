@@ -1,0 +1,129 @@
+"""The spellings of restic, kubectl and vault work, and change nothing else on a command line."""
+
+import shlex
+
+import click
+import pytest
+
+from bao_backup.cli.aliases import OPTION_ALIASES, expand_aliases
+from bao_backup.cli.printed_commands import options_by_name
+from bao_backup.cli.program import COMMANDS, program
+
+NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
+SECRET = "hvs.CAESIJlWh3xq8Zk1vN0pQ7rT5uY2aB4cD6eF"
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("help", "--help"),
+        ("help secrets get", "secrets get --help"),
+        ("version", "--version"),
+        ("list --json", "list --output json"),
+        ("policy --json store", "policy --output json store"),
+        ("-c a.yaml list --json", "list -c a.yaml --output json"),
+        (
+            "--json -v --config=a.yaml secrets list latest",
+            "secrets list --output json -v --config a.yaml latest",
+        ),
+        ("secrets -c a.yaml list latest", "secrets list -c a.yaml latest"),
+        ("-c list backup", "backup -c list"),
+        ("verify --latest", "verify latest"),
+        ("download a.snap --latest", "download latest a.snap"),
+        ("secrets get kv/a -c a.yaml --latest", "secrets get latest kv/a -c a.yaml"),
+        ("diff 5c7ad90e --latest", "diff 5c7ad90e latest"),
+        ("secrets diff --latest 5c7a kv/", "secrets diff latest 5c7a kv/"),
+        ("restore latest -c a.yaml", "restore --latest -c a.yaml"),
+        ("restore 5c7a", "restore --key 5c7a"),
+        ("restore 2026-11-22T02", "restore --key 2026-11-22T02"),
+        (f"restore default/prod/{NAME}.age", f"restore --key default/prod/{NAME}.age"),
+        (f"restore {__file__}", f"restore --from {__file__}"),
+    ],
+)
+def test_an_alias_becomes_the_programs_own_spelling(typed, meant):
+    """And that spelling stays as it is."""
+    assert expand_aliases(program, shlex.split(typed)) == shlex.split(meant)
+    assert expand_aliases(program, shlex.split(meant)) == shlex.split(meant)
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        "",
+        "-h list",
+        "-c a.yaml status",
+        "list --latest",
+        "list -ca.yaml --cluster=a/b",
+        "pin latest --reason --json",
+        "show -- --json",
+        "browse latest -- bao kv get --latest --json",
+        "serve --json",
+        "secrets history kv/a --latest",
+        "restore --key latest --to",
+        f"restore {SECRET}",
+    ],
+)
+def test_what_is_no_alias_stays(typed):
+    """Values of options, words for another program, a command's own options, and mistakes."""
+    assert expand_aliases(program, shlex.split(typed)) == shlex.split(typed)
+
+
+def every_command(command=program):
+    """The commands that have no subcommands."""
+    if not isinstance(command, click.Group):
+        return [command]
+    names = COMMANDS if command is program else command.commands
+    return [below for name in names for below in every_command(command.get_command(None, name))]
+
+
+@pytest.mark.parametrize(("name", "alias"), OPTION_ALIASES.items())
+def test_an_option_has_its_other_name_everywhere(name, alias):
+    """No command gives that name another meaning."""
+    options = [options_by_name(command) for command in every_command()]
+    assert any(name in of_command for of_command in options)
+    assert all(of_command.get(name) is of_command.get(alias) for of_command in options)
+
+
+def test_keep_last_keeps_the_newest(command, world):
+    """With a plain folder as the target, and the option before the command."""
+    keys = [world.add(day) for day in range(4)]
+    pruned = command("--target", str(world.target), "prune", "--keep-last", "2", "--json", config=None)
+    assert sorted(pruned.json["outcome"]["dropped"]) == keys[:2]
+
+
+def test_keep_last_is_refused_beside_an_age(command, world):
+    """Restic would keep both backups, and the two limits together would drop one."""
+    world.add(0)
+    world.add(1)
+    before = world.files()
+    refused = command("prune", "--keep-last=2", "--max-age", "1h")
+    assert (refused.code, "--min-keep" in refused.complaint, world.files()) == (1, True, before)
+
+
+@pytest.mark.parametrize("words", [(SECRET,), ("--token-file", "first-word-of-it", "5c7ad90e")])
+def test_a_stray_secret_does_not_become_a_backups_name(command, words):
+    """An error would repeat the name of a backup."""
+    refused = command("restore", *words, "--yes")
+    assert refused.code == 1
+    assert words[-1] not in refused.err
+
+
+@pytest.mark.parametrize("folder", ["target", "./target/", "../target/../target"])
+def test_a_relative_folder_is_a_target(command, world, monkeypatch, folder):
+    """As it is for restic."""
+    key = world.add(0)
+    monkeypatch.chdir(world.target if folder.startswith("..") else world.folder)
+    listed = command("list", "--target", folder, "--json", config=None)
+    assert [backup["key"] for backup in listed.json["backups"]] == [key]
+
+
+def test_a_command_alone_names_the_next_step(command, world, monkeypatch):
+    """The document in the working directory is named, and never read: it could send files to any host."""
+    monkeypatch.chdir(world.target)
+    for word in ("--target", "bao-backup init"):
+        assert word in command("backup", config=None).complaint
+    assert "--target" not in command("policy", config=None).complaint
+    monkeypatch.chdir(world.folder)
+    refused = command("list", config=None)
+    assert refused.code == 1
+    assert refused.complaint.endswith(f"export BAO_BACKUP_CONFIG={world.config}")
