@@ -27,6 +27,10 @@ from bao_backup.core.recovery.versioned import (
 
 T = TypeVar("T")
 
+# msgspec prepares a type when it is first decoded, and crashes the process if another thread needs it
+# meanwhile (seen with 0.22.0). Several threads decode these, so they are prepared now.
+msgspec.json.Decoder(tuple[ServerMetadata, EngineConfig])
+
 
 class _KvFolder(ServerFolder, ABC):
     """`mismatch` says what follows if the backup's engine has another version. Each step repeats it."""

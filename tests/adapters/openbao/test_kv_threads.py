@@ -1,0 +1,31 @@
+"""The first comparisons of a restore run at the same moment, in a process that has decoded nothing yet."""
+
+import subprocess
+import sys
+
+#: A second thread decodes just when msgspec has begun to prepare the type of a version for the first.
+PROGRAM = """
+import sys, threading
+from bao_backup.adapters.openbao.recovery.kv import ServerMetadata, VersionedFolder
+
+folder = VersionedFolder.__new__(VersionedFolder)
+
+def decode():
+    print(folder._decode("", {"current_version": 1, "versions": {}}, ServerMetadata).current_version)
+
+def interrupt(frame, event, _):
+    if event == "call" and frame.f_code.co_name == "get_class_annotations":
+        if ServerMetadata not in frame.f_locals.values():
+            other = threading.Thread(target=decode)
+            other.start()
+            other.join()
+
+sys.setprofile(interrupt)
+decode()
+"""
+
+
+def test_threads_decode_their_first_answers_together():
+    """Unless the types are prepared at the import, this ends in a segmentation fault."""
+    done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "1\n", "")
