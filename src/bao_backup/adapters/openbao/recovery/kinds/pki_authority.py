@@ -98,7 +98,9 @@ def _key_fields(text: bytes) -> dict[str, Any] | None:
     if record.get("external_key_ref") or record.get("private_key_type") == "ManagedPrivateKey":
         return fields | {"subject_key_id": "external"}
     try:
-        public = load_pem_private_key(str(record.get("private_key")).encode(), None).public_key()
+        # Only the public half is used, and the server checks the key. Testing its primes takes seconds.
+        pem = str(record.get("private_key")).encode()
+        public = load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True).public_key()
     except (ValueError, TypeError, UnsupportedAlgorithm):
         return None
     mark = x509.SubjectKeyIdentifier.from_public_key(public).digest.hex(":")  # type: ignore[arg-type]
