@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import redirect_stdout, suppress
 from io import StringIO
 from pathlib import Path
@@ -105,7 +105,7 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
             warn(opened)
     clock, meta, source = SystemClock(), click.get_current_context().meta, options["source"]
     sender = f"{name} on {socket.gethostname()}"
-    notifications = RunNotifications(name, notifiers, _job_of(name, options), sender, clock, warn)
+    notifications = RunNotifications(name, notifiers, _job_of(name, options, notify), sender, clock, warn)
     meta[_FAILED_COPIES] = notifications.failed_copies
     started = clock.now()
     notifications.begin()
@@ -120,10 +120,30 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
     finally:
         if _RESULT in meta:
             run_report = _report_of(name, options, meta[_RESULT], *meta.get(_TARGETS, (None, None)))
-            notifications.end(run_report, *_cluster_of(name, source, meta[_RESULT]))
+            cluster, chosen = _cluster_of(name, source, meta[_RESULT])
+            notifications.end(run_report, cluster, chosen)
+            if name == "backup":
+                others = _related_jobs(source, run_report.covered or ())
+                notifications.end_for_others(
+                    run_report, cluster, (_job_of(*job, notify).store for job in others)
+                )
 
 
-def _job_of(name: str, options: dict[str, Any]) -> Job:
+def _related_jobs(source: ClusterSelection, targets: Collection[str]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """The commands, with their options, that check or copy what a backup with this `source` stores."""
+    from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
+
+    yield "scrub", {"source": source}
+    for unproven in (False, True):
+        yield "verify", {"source": source, "key": None, "unproven": unproven}
+    for word in (LATEST, OLDEST, RANDOM):
+        yield "verify", {"source": source, "key": word, "unproven": False}
+        yield "drill", {"source": source, "what": word}
+    for into in (None, *targets):
+        yield "copy", {"source": source, "into": into}
+
+
+def _job_of(name: str, options: dict[str, Any], notify: NotifyOptions) -> Job:
     """The job that these options make, with its ledger."""
     from hashlib import sha256
 
@@ -138,10 +158,12 @@ def _job_of(name: str, options: dict[str, Any]) -> Job:
     about += [source.target_name] if source.target_name else []
     job = f"{name}-{sha256(ascii([*map(str, about)]).encode()).hexdigest()[:12]}"
     store = LedgerFile((options.get("state") or default_state()) / f"notifications-{job}.json")
+    # So short that it confirms no guess of a password in a URL.
+    receivers = int.from_bytes(sha256(ascii((notify.urls, str(notify.file))).encode()).digest()[:2])
     with suppress(BaoBackupError):  # the run reports a wrong URL
         if into and not _is_name(into):
-            return Job(job, store, format_target_url(parse_target_url(into)).partition("?")[0])
-    return Job(job, store)
+            return Job(job, store, format_target_url(parse_target_url(into)).partition("?")[0], receivers)
+    return Job(job, store, receivers=receivers)
 
 
 def _is_name(target: str) -> bool:

@@ -15,6 +15,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.continuity import FORK_ADVICE
+from bao_backup.core.catalog.holdings import holdings_of
 from bao_backup.core.catalog.listing import catalogue, count_damaged
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
@@ -186,6 +187,9 @@ def _finish(
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
     warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
     backups, fault = _list_backups(settings.prefix, store, taken)
+    holdings = holdings_of(
+        store.location, settings.prefix, backups, was_empty=len(backups) == 1, by_slot=True
+    )
     damaged = None if fault else count_damaged(backups)
     if forked := describe_fork(store, backups):
         name = next(backup.key for backup in backups if backup.forked).rpartition("/")[2]
@@ -232,6 +236,7 @@ def _finish(
         last_verified=verified,
         last_drilled=drilled,
         damaged=damaged,
+        holdings=holdings if backups else None,
         location=store.location,
         stored=len(backups) - (retention.dropped_count if retention else 0),
     )

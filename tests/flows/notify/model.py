@@ -5,13 +5,15 @@ What is true comes from the faults that were switched on, never from a status or
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from datetime import timedelta
 
 from tests.core.reconcile.backup.test_upkeep import end
 from tests.core.reconcile.backup.world import MIDNIGHT, MINUTE, READY, SECOND, World
 
+from bao_backup.core.catalog.holdings import Holdings
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
+from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
 from bao_backup.core.notify.receivers import Role
 from bao_backup.core.reconcile.backup.observed import Health, RunState
 from bao_backup.flows.notify.dispatcher import Dispatcher
@@ -26,8 +28,12 @@ OVERDUE = 21 * MINUTE
 SEALED = Health(ready=False, reason="NoLeader", message="it is sealed")
 #: Fault of a cluster -> the reason that it gives. The first one hides the others.
 REASONS = {"crowded": "TooManyRuns", "sealed": "NoLeader", "denied": "StorageDenied", "full": "StorageFull"}
-EDITS = ("gone", "invalid", "no backup", "suspended", "no scrub")
-FAULTS = (*REASONS, "damaged", *EDITS)
+EDITS = ("gone", "invalid", "no backup", "suspended", "no scrub", "no offsite")
+#: "unmounted": an empty folder has taken the place of the target.
+FAULTS = (*REASONS, "damaged", "offsite dead", "unmounted", *EDITS)
+OFFSITE = {"name": "offsite", "target": {"provider": "file", "path": "/mnt/offsite"}}
+#: A finding with a subject is known by both.
+COPY_FAILED = "CopyFailed offsite"
 
 
 class Crash(BaseException):
@@ -45,6 +51,14 @@ class Cluster:
         self.disproven, self.unwatched = {}, {}
         #: When a manager last saw it with backups.
         self.managed = None
+        #: Changes to its `spec.backup`.
+        self.settings = {}
+        #: (target, whether its disk is mounted) -> when each backup was stored there.
+        self._folders = defaultdict(list)
+        #: What people's work has left in the store, as fields of a backup's result.
+        self.traces = {}
+        #: Whether the manager decides only when it has asked to. No watch reports a server's seal.
+        self.sleeps = False
         self.lose_status()
 
     def lose_status(self):
@@ -52,17 +66,25 @@ class Cluster:
         self.world = World(start=self._scene.now, schedule=SCHEDULE, notify=["team"])
         self._backup = self.world.content["spec"]["backup"]
         self.backed_up = self._scene.now
+        #: Whether the manager knows of a backup on the primary target's disk, and has found it gone.
+        self._knows_disk = self._emptied = False
         self._edit()
 
     def switch(self, fault):
         """Begin the fault, or repair it."""
         self.faults ^= {fault}
+        self._folders = defaultdict(
+            list,
+            {key: times for key, times in self._folders.items() if key[1] or not fault.endswith("unmounted")},
+        )
         self._edit()
 
     def _edit(self):
         faults, self.changed = self.faults, self._scene.now
         backup = self._backup | {"suspend": "suspended" in faults}
         backup |= {} if "no scrub" in faults else {"scrub": {"schedule": SCHEDULE}}
+        backup |= {} if "no offsite" in faults else {"secondaryTargets": [OFFSITE]}
+        backup |= self.settings
         self.world.edit(
             spec__backup=None if "no backup" in faults else backup,
             spec__paused="yes" if "invalid" in faults else False,
@@ -83,8 +105,9 @@ class Cluster:
         world, faults, moment = self.world, self.faults, self._scene.moment
         if self.left:
             self.unwatched["*"] = moment
-        elif "no scrub" in faults:
-            self.unwatched["ScrubFailed"] = moment
+        for edit, code in (("no scrub", "ScrubFailed"), ("no offsite", COPY_FAILED)):
+            if edit in faults:
+                self.unwatched[code] = moment
         if "gone" in faults:
             return
         if "invalid" not in faults:
@@ -95,33 +118,83 @@ class Cluster:
                 self.disproven["Suspended"] = moment
         world.now, world.room = self._scene.now, "crowded" not in faults
         world.health = SEALED if "sealed" in faults else READY
-        self._end_runs()
-        world.settle()
+        if self._end_runs() or not self.sleeps or world.wake is None or world.wake <= world.now:
+            world.settle()
 
     def _end_runs(self):
-        world, faults, moment = self.world, self.faults, self._scene.moment
-        failure = next((REASONS[each] for each in ("sealed", "denied", "full") if each in faults), "")
-        if _under_way(world.runs):
-            world.finish(reason=failure, after=10 * SECOND)
-            if not failure:
-                self.disproven |= {"BackupFailing": moment, "BackupOverdue": moment}
-                self.backed_up = world.now
-        if _under_way(world.checks):
-            if "denied" in faults:
-                end(world, "StorageDenied", 5)
-            elif "damaged" in faults:
-                end(world, "StoredDiffers")
-            else:
-                end(world)
-                self.disproven["ScrubFailed"] = moment
+        """Returns whether a run has ended."""
+        world = self.world
+        backs_up = _under_way(world.runs)
+        if backs_up:
+            self._end_backup()
+        task = next((run.name for run in world.checks.values() if run.state is RunState.UNFINISHED), "")
+        if task:
+            {"scrub": self._end_scrub, "copy": self._end_copy}.get(task.partition("-")[0], self._end_drill)()
         for name in world.forgotten:  # a long history would only cost time
             world.checks.pop(name, None)
+        return backs_up or bool(task)
+
+    def _end_backup(self):
+        world, faults, moment = self.world, self.faults, self._scene.moment
+        if failure := next((REASONS[each] for each in ("sealed", "denied", "full") if each in faults), ""):
+            world.finish(reason=failure, after=10 * SECOND)
+            return
+        mounted = "unmounted" not in faults
+        world.finish(after=10 * SECOND, holdings=self._store("", mounted=mounted), **self.traces)
+        self.disproven |= {"BackupFailing": moment, "BackupOverdue": moment}
+        self.backed_up = world.now
+        self._knows_disk |= mounted
+        self._emptied = self._knows_disk and not mounted
+        if not self._emptied:  # a manager that lost its status knows of no earlier backup
+            self.disproven["BackupsMissing"] = moment
+
+    def _store(self, target, *, mounted):
+        """Put a backup into the target. Returns what the run reports of it."""
+        times = self._folders[target, mounted]
+        times.append(self.world.now)
+        return Holdings(folder=target, was_empty=len(times) == 1, oldest=times[0], newest=times[-1])
+
+    def _end_scrub(self):
+        if self.world.started_checks[-1].target:
+            end(self.world)  # only the primary target has faults for a scrub
+        elif "denied" in self.faults:
+            end(self.world, "StorageDenied", 5)
+        elif "damaged" in self.faults:
+            end(self.world, "StoredDiffers")
+        else:
+            end(self.world)
+            self.disproven["ScrubFailed"] = self._scene.moment
+
+    def _end_copy(self):
+        if "offsite dead" in self.faults:
+            end(self.world, "BucketNotFound", 5)
+            return
+        mounted = "offsite unmounted" not in self.faults
+        end(self.world, holdings=self._store("offsite", mounted=mounted))
+        self.disproven[COPY_FAILED] = self._scene.moment
+        if mounted:
+            self.disproven["BackupsMissing offsite"] = self._scene.moment
+
+    def _end_drill(self):
+        if "no server binary" in self.faults:
+            end(self.world, "InvalidConfiguration", 1)
+        else:
+            end(self.world)
+            self.disproven["DrillFailed"] = self._scene.moment
 
     def truth(self, now):
         """Code -> whether it must be believed. Others may be believed, since nothing can show their end."""
         faults = self.faults
         if self.left:
-            ended = dict.fromkeys(("BackupFailing", "BackupOverdue", "ScrubFailed", "Suspended"), False)
+            codes = (
+                "BackupFailing",
+                "BackupOverdue",
+                "ScrubFailed",
+                "Suspended",
+                "BackupsMissing",
+                COPY_FAILED,
+            )
+            ended = dict.fromkeys(codes, False)
             return ended | {"InvalidDocument": False, "DocumentRemoved": self.managed is not None}
         if "invalid" in faults:
             return {"InvalidDocument": True}
@@ -131,6 +204,10 @@ class Cluster:
             truth["BackupFailing"] = bool(self.reason)
             if not self.reason:
                 truth["BackupOverdue"] = False
+                truth[COPY_FAILED] = "offsite dead" in faults
+                truth["BackupsMissing"] = self._emptied if self._knows_disk else None
+        if "no offsite" in faults:
+            truth[COPY_FAILED] = False
         if now - self.backed_up > OVERDUE + WITHIN:
             truth["BackupOverdue"] = True
         return truth
@@ -160,6 +237,15 @@ class Receiver:
             raise NotificationError("notify", "no answer")
 
 
+class Ping:
+    """A dead man's ping, with the kind of its last message."""
+
+    role, last = Role("ping", "backup"), ""
+
+    def send(self, message):
+        self.last = message.kind
+
+
 class Scene(MemoryStore):
     """The clock, the ledger's store and the source of clusters of one manager."""
 
@@ -170,6 +256,9 @@ class Scene(MemoryStore):
         self.now, self.moment = MIDNIGHT + SECOND, 0
         self.clusters = [Cluster(name, self) for name in "ab"]
         self.receivers = {"team": Receiver(self), "default": Receiver(self)}
+        self.ping = Ping()
+        #: (cluster, code) -> since when it is true, and its receiver is dead and has not heard of it.
+        self._unheard = {}
         #: Of "down", "state" (it cannot be read) and "ledger" (it cannot be written).
         self.faults, self.changed = set(), self.now
         #: "before" or "after": the manager dies at its next write of the ledger.
@@ -228,11 +317,12 @@ class Scene(MemoryStore):
             self._round()
         for receiver in self.receivers.values():
             self._check_beliefs(receiver)
+        self._check_ping()
 
     def _round(self):
         try:
             if (fleet := self.board.fleet()).leads:
-                self.board.report("notify", self.dispatcher.step(fleet, self.receivers))
+                self.board.report("notify", self.dispatcher.step(fleet, self.receivers | {"ping": self.ping}))
                 self.dispatcher.wait(60)
         except Crash:
             self.restart()
@@ -244,7 +334,8 @@ class Scene(MemoryStore):
 
     def _hear(self, receiver, notice):
         """No all-clear comes before its repair."""
-        key = (notice.cluster or notice.subject, notice.code)
+        code = f"{notice.code} {notice.subject}".strip() if notice.cluster else notice.code
+        key = (notice.cluster or notice.subject, code)
         if not notice.over:
             receiver.believes.setdefault(key, []).append(notice)
             receiver.told_at[key] = self.moment
@@ -255,9 +346,9 @@ class Scene(MemoryStore):
             # A finding about the manager reaches the dispatcher a round late, and so may follow its repair.
             proof = self.worked.get(notice.subject.strip("()") or "state", -1) + 0.5
         elif notice.state == "resolved":
-            proof = cluster.disproven.get(notice.code, -1)
+            proof = cluster.disproven.get(code, -1)
         else:
-            proof = max(cluster.unwatched.get(each, -1) for each in ("*", notice.code))
+            proof = max(cluster.unwatched.get(each, -1) for each in ("*", code))
         assert proof > receiver.told_at.get(key, -1), f"{notice.heading} came before its repair"
         self.checked[notice.state, notice.code] += 1
 
@@ -277,6 +368,28 @@ class Scene(MemoryStore):
         for cluster in self.clusters if "state" not in self.faults else ():
             if self.now - cluster.changed >= WITHIN:
                 self._check_cluster(receiver, cluster)
+
+    def _check_ping(self):
+        """It fails once a finding has reached nobody for long, and not while all is well."""
+        fleet, team = self.board.fleet(), self.receivers["team"]
+        if not fleet.leads or self.faults or self.now - self.changed < MINUTE:
+            self._unheard = {}
+            return
+        own = (cluster for cluster in fleet.clusters if cluster.notify and team.fault == "dead")
+        keys = {
+            (cluster.place, f"{found.code} {found.subject}".strip())
+            for cluster in own
+            for found in cluster.findings
+        }
+        self._unheard = {key: self._unheard.get(key, self.now) for key in keys - team.believes.keys()}
+        if any(self.now - since > UNDELIVERABLE_AFTER + 6 * MINUTE for since in self._unheard.values()):
+            assert self.ping.last == "failure", f"nobody hears of {self._unheard}"
+            self.checked["ping", "failure"] += 1
+        receivers = self.receivers.values()
+        if fleet.worst != "critical" and all(
+            not one.fault and self.now - one.changed >= WITHIN for one in receivers
+        ):
+            assert self.ping.last != "failure"
 
     def _check_cluster(self, receiver, cluster):
         truth = cluster.truth(self.now)

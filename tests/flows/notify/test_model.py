@@ -7,7 +7,9 @@ import random
 
 import pytest
 from tests.core.reconcile.backup.world import MINUTE, SECOND
-from tests.flows.notify.model import FAULTS, WITHIN, Scene
+from tests.flows.notify.model import COPY_FAILED, FAULTS, WITHIN, Scene
+
+from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
 
 #: Set MODEL_SEEDS to search further.
 SEEDS = range(int(os.environ.get("MODEL_SEEDS", "10")))
@@ -135,3 +137,107 @@ def test_a_document_that_is_replaced_is_not_missed():
         scene.clusters[0].switch("gone")
     wait(scene, MINUTE, 10 * SECOND)
     assert scene.receivers["team"].told_at == {}
+
+
+def alone(*faults, **settings):
+    """A scene with one cluster, which has these faults and changes to `spec.backup`."""
+    scene = Scene()
+    cluster, _ = scene.clusters
+    scene.clusters, cluster.settings = [cluster], settings
+    for fault in faults or ("no scrub",):
+        cluster.switch(fault)
+    return scene, cluster, scene.receivers["team"]
+
+
+def believed(receiver):
+    """The codes of its beliefs."""
+    return {code for _, code in receiver.believes}
+
+
+def test_a_copy_that_is_not_tried_stays_failed():
+    """No backup succeeds, so no copy follows. Then the target leaves the document."""
+    scene, cluster, team = alone("no scrub", "offsite dead")
+    wait(scene, 7 * MINUTE)
+    cluster.switch("denied")
+    wait(scene, 7 * MINUTE)
+    assert believed(team) == {COPY_FAILED, "BackupFailing"}
+    cluster.switch("no offsite")
+    wait(scene, MINUTE)
+    assert (believed(team), scene.checked["removed", "CopyFailed"]) == ({"BackupFailing"}, 1)
+
+
+DAILY = "2 0 * * *"
+
+
+@pytest.mark.parametrize(
+    ("fault", "code", "work"),
+    [
+        ("damaged", "ScrubFailed", {"scrub": {"schedule": DAILY}}),
+        (
+            "no server binary",
+            "DrillFailed",
+            {"restoreTest": {"schedule": DAILY, "server": {"binary": "/bao"}}},
+        ),
+    ],
+)
+def test_a_repair_ends_its_alarm_with_the_next_backup(fault, code, work):
+    """The work's own next slot is a day away."""
+    scene, cluster, team = alone("no scrub", fault, **work)
+    cluster.traces = {"damaged": 1}
+    wait(scene, 12 * MINUTE)
+    assert believed(team) == {code}
+    cluster.switch(fault)
+    cluster.traces = {"damaged": 0, "last_drilled": scene.now}
+    wait(scene, 7 * MINUTE)
+    assert (believed(team), scene.ping.last) == (set(), "success")
+
+
+@pytest.mark.parametrize(
+    ("missing", "created", "code"),
+    [
+        ("denied", "unmounted", "BackupsMissing"),
+        ("offsite dead", "offsite unmounted", "BackupsMissing offsite"),
+    ],
+)
+def test_a_new_folder_is_no_all_clear(missing, created, code):
+    """Backups work again, but the alarm ends only when the disk is back."""
+    scene, cluster, team = alone()
+    for faults in ((), (missing,), (missing, created)):
+        for fault in faults:
+            cluster.switch(fault)
+        wait(scene, 15 * MINUTE)
+    assert believed(team) == {code}
+    cluster.switch(created)
+    wait(scene, 7 * MINUTE)
+    assert believed(team) == set()
+
+
+@pytest.mark.parametrize("deadline", [90, 120, 300])
+@pytest.mark.parametrize("before", [10, 25])
+def test_nobody_hears_of_a_seal_that_is_gone(deadline, before):
+    """The server is unsealed shortly before the slot at 00:05 is given up, or is told after two minutes."""
+    scene, cluster, team = alone("no scrub", "no offsite", "sealed", startingDeadlineSeconds=deadline)
+    cluster.sleeps = True
+    scene.tick(SECOND)
+    scene.tick(5 * MINUTE - 2 * SECOND)
+    wait(scene, (min(deadline, 120) - before) * SECOND, SECOND)
+    cluster.faults.remove("sealed")
+    wait(scene, MINUTE, SECOND)
+    assert (team.told_at, cluster.world.status.successful_backups) == ({}, 1)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_the_ping_fails_while_a_warning_reaches_nobody(restarts):
+    """A restart of the manager does not begin the count anew."""
+    scene, _, team = alone("no scrub", "offsite dead")
+    team.fault = scene.receivers["default"].fault = "dead"
+    wait(scene, UNDELIVERABLE_AFTER)
+    assert scene.ping.last == "success"
+    if restarts:
+        scene.restart()
+    wait(scene, 8 * MINUTE)
+    assert scene.ping.last == "failure"
+    team.fault, team.changed = "", scene.now
+    scene.receivers["default"].fault, scene.receivers["default"].changed = "", scene.now
+    wait(scene, 6 * MINUTE)
+    assert (believed(team), scene.ping.last) == ({COPY_FAILED}, "success")

@@ -3675,6 +3675,25 @@ spec:
                   storedBackups:
                     type: integer
                     format: int64
+                  holdings:
+                    type: array
+                    items:
+                      description: What is remembered of one target.
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                      properties:
+                        target:
+                          type: string
+                        folder:
+                          type: string
+                        newest:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        lostAt:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                   firstSeen:
                     type: string
                     format: date-time

@@ -59,6 +59,8 @@ class ScrubPlan(Value, frozen=True, kw_only=True):
     last_verified: datetime | None = None
     #: Whether an objective requires a reading.
     at_least_one: bool = False
+    #: How many backups the cluster has in this target.
+    stored: int = 0
 
 
 def fits(backup: StoredBackup, spent: int, max_bytes: int) -> bool:
@@ -114,4 +116,5 @@ def plan_scrub(
         archived=archived,
         max_bytes=policy.max_bytes,
         at_least_one=at_least_one,
+        stored=len(backups),
     )

@@ -9,6 +9,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.holdings import KnownHoldings
 from bao_backup.core.schedule.expiry import Expiry
 from bao_backup.core.values import Moment, Value
 
@@ -244,6 +245,8 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     #: The store of the last backup, and how many backups the cluster's folder had then.
     last_backup_location: str = ""
     stored_backups: int = 0
+    #: The targets that are known to hold backups.
+    holdings: tuple[KnownHoldings, ...] = ()
     #: When a manager first saw `spec.backup`. Work that never succeeded is expected from then on.
     first_seen: Moment | None = None
     #: When the credentials end that the last good run used.

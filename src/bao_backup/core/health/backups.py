@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.holdings import KnownHoldings
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.health.deadlines import Deadline
@@ -79,6 +80,11 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
             yield found(Code(code), since, condition.message, subject=target, causes=causes)
     if (stopped := status.condition("EncryptionStopped")) is not None and stopped.status == "True":
         yield found(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
+    targets = {"", *backup.target_names} if backup else None
+    losses = list(
+        loss_findings(entry for entry in status.holdings if targets is None or entry.target in targets)
+    )
+    yield from losses
     for condition in status.conditions:
         if condition.status != "False":
             continue
@@ -92,8 +98,21 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
             yield found(Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason)
         # The condition stays when the retention is removed, or moves to `prune`.
         elif condition.type == "RetentionEnforced" and (backup is None or backup.run_policy is not None):
-            missing = condition.reason == "BackupsMissing"
-            yield found(Code.BACKUPS_MISSING if missing else Code.RETENTION_FAILED, since, message)
+            if condition.reason != "BackupsMissing":
+                yield found(Code.RETENTION_FAILED, since, message)
+            elif all(loss.subject for loss in losses):  # an older executor reports no holdings
+                yield found(Code.BACKUPS_MISSING, since, message)
+
+
+def loss_findings(
+    holdings: Iterable[KnownHoldings], unnamed: str = "the primary target"
+) -> Iterator[Finding]:
+    """A finding for each target that has lost all its backups."""
+    for known in holdings:
+        if known.lost_at is not None:
+            yield found(
+                Code.BACKUPS_MISSING, known.lost_at, known.describe_loss(unnamed), subject=known.target
+            )
 
 
 def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:

@@ -50,8 +50,8 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
         return Absence.REPAIRED
     if backup is None:
         return Absence.UNWATCHED
-    if about and code in _OF_UPKEEP:  # a secondary target
-        return _absence_at(_OF_UPKEEP[code].at(about), code, since, backup, cluster.status)
+    if absence := _absence_in_target(code, since, about, backup, cluster.status):
+        return absence
     # Without the grace of a schedule that was just resumed.
     objectives = judge_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
     subject = _SUBJECTS.get(code)
@@ -65,6 +65,22 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
     else:
         repaired = _is_repaired(code, since, cluster.status)
     return Absence.REPAIRED if repaired else Absence.UNKNOWN
+
+
+def _absence_in_target(
+    code: str, since: datetime, target: str, backup: BackupSpec, status: BackupStatus
+) -> Absence | None:
+    """As `absence_of`, for the findings that are known by their target. None for the others."""
+    if target and code in _OF_UPKEEP:
+        return _absence_at(_OF_UPKEEP[code].at(target), code, since, backup, status)
+    if code != Code.BACKUPS_MISSING:
+        return None
+    if target and target not in backup.target_names:
+        return Absence.UNWATCHED
+    if any(known.target == target for known in status.holdings):
+        return Absence.REPAIRED
+    # An older executor reports no holdings, and has this finding only with retention.
+    return Absence.UNKNOWN if target or status.last_backup_time is None else None
 
 
 def _absence_at(

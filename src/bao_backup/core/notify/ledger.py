@@ -15,6 +15,7 @@ from zlib import crc32
 import msgspec
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.holdings import KnownHoldings
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.evidence import Absence
 from bao_backup.core.health.finding import TOLD_ONCE, Finding, Severity
@@ -66,12 +67,23 @@ Summaries = dict[str, Moment]
 Outages = dict[str, Moment]
 
 
+class JobNotes(Value, frozen=True, kw_only=True):
+    """What a job from cron remembers of its targets."""
+
+    #: A short checksum of the options that name its receivers.
+    receivers: int | None = None
+    holdings: tuple[KnownHoldings, ...] = ()
+    #: The failing targets in which it found damage -> whether the store has a record of that.
+    damage: dict[str, bool] = msgspec.field(default_factory=dict)
+
+
 class Notes(Value, frozen=True, kw_only=True):
     """What is stored with the ledger."""
 
     clusters: Roster = msgspec.field(default_factory=dict)
     summaries: Summaries = msgspec.field(default_factory=dict)
     outages: Outages = msgspec.field(default_factory=dict)
+    job: JobNotes | None = None
 
 
 class _Stored(Notes, frozen=True, kw_only=True):

@@ -2,10 +2,59 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from datetime import datetime
+
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.holdings import follow_holdings
+from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.health.evidence import Absence
 from bao_backup.core.health.finding import Code
+from bao_backup.core.notify.ledger import JobNotes
 from bao_backup.core.notify.runs import FAILURES, RunReport
 from bao_backup.core.run.outcome import Result
+
+
+def notes_after(notes: JobNotes, run: RunReport, failed_before: Collection[str]) -> JobNotes:
+    """What the job remembers after this run. `failed_before` has the targets with an open failure."""
+    covered = run.covered
+    holdings = tuple(
+        old for old in notes.holdings if not old.target or covered is None or old.target in covered
+    )
+    damage = dict(notes.damage)
+    for target, result in run.tried.items():
+        holdings = follow_holdings(
+            holdings, target, result.holdings, result.finished, after_failure=target in failed_before
+        )
+        if result.succeeded:
+            damage.pop(target, None)
+        elif result.reason in {*DAMAGE, ObjectNotFoundError.reason}:
+            damage[target] = bool(result.damaged)
+    return replace(notes, holdings=holdings, damage=damage)
+
+
+def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of_job: JobNotes) -> bool:
+    """Whether the store, as a backup saw it, shows the end of another job's failure in this target."""
+    result = run.tried.get(target)
+    if result is None or not result.succeeded or result.damaged is None:
+        return False
+
+    def passed_since(check: datetime | None) -> bool:
+        # With `verify: Full`, each backup reports its own reading.
+        return check is not None and since < check <= result.started
+
+    match code:
+        case Code.DRILL_FAILED:
+            return passed_since(result.last_drilled)
+        case Code.SCRUB_FAILED | Code.VERIFY_FAILED:
+            # Damage without a record is in no listing, repaired or not.
+            return result.damaged == 0 and of_job.damage.get(target, passed_since(result.last_verified))
+        case Code.COPY_FAILED:
+            return target != run.holder
+        case _:
+            return False
 
 
 def absence_after(run: RunReport, code: str, subject: str) -> Absence:
@@ -29,7 +78,15 @@ def _has_worked(run: RunReport, target: str) -> bool:
     # A run may have failed before it knew its target. That finding has no subject.
     if run.command == "backup" or (not target and target not in run.tried):
         return run.result.succeeded
-    return target in run.tried and run.tried[target].succeeded
+    result = run.tried.get(target)
+    return result is not None and result.succeeded and not _found_nothing(run.command, result)
+
+
+def _found_nothing(command: str, result: Result) -> bool:
+    """Whether the work passed only because its target is empty, as a folder that was just created is."""
+    if command == "prune":
+        return result.retention is not None and not result.retention.kept
+    return command in {"scrub", "verify"} and not result.stored
 
 
 def _disproves(run: RunReport, code: str, target: str, result: Result) -> bool:
@@ -39,6 +96,8 @@ def _disproves(run: RunReport, code: str, target: str, result: Result) -> bool:
             return True
         case Code.COPY_FAILED:
             return target != run.holder  # a fallback that took a backup may still lack the earlier ones
+        case Code.BACKUPS_MISSING:  # the job's notes have dropped the loss
+            return result.holdings is not None
         case Code.CLUSTER_FORKED:
             return _has_listed(run, target) and not result.forked
         case Code.INVENTORY_DROPPED:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
+from bao_backup.core.catalog.holdings import Holdings
 from bao_backup.core.schedule.expiry import Expiry
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.values import Moment, Value
@@ -96,6 +97,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     stored: int = 0
     #: For a backup and a copy: how many backups in its target are damaged or lost. None: unknown.
     damaged: int | None = None
+    #: For a backup and a copy: the cluster's backups in its target, before retention. None: unknown.
+    holdings: Holdings | None = None
     #: For a backup from cron: the fallback target that has it, and the targets that failed.
     #: For a restore: the fallback target that has the safety backup.
     target: str = ""

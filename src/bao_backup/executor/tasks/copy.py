@@ -18,6 +18,7 @@ from bao_backup.core.catalog.copies import (
     offered_by_fallback,
     wanted_copies,
 )
+from bao_backup.core.catalog.holdings import Holdings, holdings_of
 from bao_backup.core.catalog.listing import age_order, count_damaged
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.retention import sparing
@@ -140,6 +141,7 @@ class Copied:
     handover: bool = False
     #: How many backups in the second target are recorded as damaged, or lost. None: unknown.
     damaged: int | None = None
+    holdings: Holdings | None = None
 
     @property
     def verdicts(self) -> list[VerifiedBackup]:
@@ -258,6 +260,7 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         _holds_in(second, copies),
         planned.handover is not None,
         None if error else count_damaged(copies),
+        holdings_of(second.store.location, prefix, copies, was_empty=not planned.copies),
     )
 
 
@@ -288,7 +291,9 @@ def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
             finished=finished,
             warnings=done.warnings,
         )
-    return msgspec.structs.replace(result, **done.holds._asdict(), damaged=done.damaged)
+    return msgspec.structs.replace(
+        result, **done.holds._asdict(), damaged=done.damaged, holdings=done.holdings
+    )
 
 
 def _describe_success(done: Copied) -> str:

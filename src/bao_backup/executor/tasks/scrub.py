@@ -12,7 +12,7 @@ from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.executor.selected import SelectedBackups
-from bao_backup.executor.tasks.verdicts import result_of_verdicts
+from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_of_verdicts
 from bao_backup.flows.catalog.last_checks import last_verification
 from bao_backup.flows.catalog.scrub import ScrubOutcome, scrub, trusted_readings
 from bao_backup.flows.catalog.verify import VerifyFlow, VerifyVerdict
@@ -57,6 +57,8 @@ def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> Scrub
         selected.recorder,
     )
     outcome = scrub(flow, planned)
+    recorded = count_recorded_damage(selected, (*outcome.backups, *outcome.damaged))
+    outcome = replace(outcome, recorded_damage=recorded)
     whole = any(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)
     return replace(outcome, last_verified=context.clock.now()) if whole else outcome
 
@@ -75,7 +77,9 @@ def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> R
         finished=finished,
         warnings=warnings,
     )
-    return replace(result, last_verified=outcome.last_verified)
+    return replace(
+        result, last_verified=outcome.last_verified, stored=outcome.stored, damaged=outcome.recorded_damage
+    )
 
 
 def summary_of(outcome: ScrubOutcome) -> str:

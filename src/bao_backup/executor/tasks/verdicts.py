@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
+from bao_backup.core.catalog.listing import catalogue, count_damaged
 from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.executor.selected import SelectedBackups
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 
 
@@ -21,6 +25,16 @@ def collect_verdicts(
     except InterruptedRunError as error:
         return verified, error
     return verified, None
+
+
+def count_recorded_damage(selected: SelectedBackups, verdicts: Iterable[VerifiedBackup]) -> int | None:
+    """How many backups a new listing shows as damaged or lost. None if no backup was bad, or it fails."""
+    if not any(verdict.reason in {*DAMAGE, ObjectNotFoundError.reason} for verdict in verdicts):
+        return None
+    try:
+        return count_damaged(catalogue(selected.store.list(selected.prefix), selected.prefix))
+    except StorageError:  # the verdicts matter more
+        return None
 
 
 def result_of_verdicts(

@@ -6,13 +6,15 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.core.text import count_in_words
 from bao_backup.executor.selected import SelectedBackups
-from bao_backup.executor.tasks.verdicts import collect_verdicts, result_of_verdicts
+from bao_backup.executor.tasks.verdicts import collect_verdicts, count_recorded_damage, result_of_verdicts
 from bao_backup.flows.catalog.scrub import still_damaged
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
 from bao_backup.flows.run_context import RunContext
@@ -27,6 +29,8 @@ class VerifyRequest(NamedTuple):
     identities: tuple[object, ...] = ()
     #: The keys of damaged backups that the choice passed over.
     passed_over: Sequence[str] = ()
+    #: How many backups the cluster has in this target.
+    stored: int = 0
 
 
 class Verified(NamedTuple):
@@ -35,6 +39,9 @@ class Verified(NamedTuple):
     verdicts: list[VerifiedBackup]
     error: InterruptedRunError | None
     passed_over: Sequence[str]
+    stored: int
+    #: After a failure: how many backups are recorded as damaged, or lost. None: unknown.
+    recorded_damage: int | None
 
 
 def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
@@ -52,7 +59,11 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
 
 def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> Verified:
     """Read the backups."""
-    return Verified(*collect_verdicts(flow.verify_all(request.backups)), request.passed_over)
+    verdicts, error = collect_verdicts(flow.verify_all(request.backups))
+    recorded = len(request.passed_over) or (
+        None if error else count_recorded_damage(request.selected, verdicts)
+    )
+    return Verified(verdicts, error, request.passed_over, max(request.stored, len(verdicts)), recorded)
 
 
 def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
@@ -67,4 +78,4 @@ def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
     )
     if done.error is not None and result.succeeded:
         return failed(done.error, started=started, finished=finished, warnings=result.warnings)
-    return result
+    return replace(result, stored=done.stored, damaged=done.recorded_damage)

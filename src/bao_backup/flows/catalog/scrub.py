@@ -45,6 +45,10 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
     last_verified: datetime | None = None
     #: Whether an objective required a reading, and no backup could be read.
     nothing_to_read: bool = False
+    #: How many backups the cluster has in this target.
+    stored: int = 0
+    #: After a failure: how many of them are recorded as damaged, or lost. None: unknown.
+    recorded_damage: int | None = None
 
 
 def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
@@ -77,6 +81,7 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
         archived=tuple(backup.key for backup in archived),
         last_verified=plan.last_verified,
         nothing_to_read=plan.at_least_one and not read,
+        stored=plan.stored,
     )
 
 

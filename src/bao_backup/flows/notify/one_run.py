@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 from uuid import uuid4
@@ -12,11 +12,23 @@ from uuid import uuid4
 from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.health.backups import loss_findings
 from bao_backup.core.health.finding import Code
-from bao_backup.core.notify.ledger import ENDINGS, Key, Open, delivered, message_of, notice_of, observe, owed
+from bao_backup.core.notify.ledger import (
+    ENDINGS,
+    Entry,
+    JobNotes,
+    Key,
+    Open,
+    delivered,
+    message_of,
+    notice_of,
+    observe,
+    owed,
+)
 from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER, follow_outages, outage_finding, undeliverable
-from bao_backup.core.notify.run_evidence import absence_after
+from bao_backup.core.notify.run_evidence import absence_after, backup_disproves, notes_after
 from bao_backup.core.notify.runs import FAILURES, RunReport, run_findings
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
@@ -33,6 +45,8 @@ class Job(NamedTuple):
     store: LedgerStore
     #: Does so otherwise, where the job's target has no name: the location of `copy --into URL`.
     subject: str = ""
+    #: As in `JobNotes`.
+    receivers: int = 0
 
 
 class RunNotifications:
@@ -65,13 +79,21 @@ class RunNotifications:
         """The targets whose copy the receivers believe to fail."""
         if self._names:
             self._ledger.sync()
+        return self._subjects_of(Code.COPY_FAILED)
+
+    def _subjects_of(self, *codes: Code) -> set[str]:
         entries = (item for own in self._ledger.entries.values() for item in own.items())
-        return {key.subject for key, entry in entries if key.code == Code.COPY_FAILED and not entry.ended}
+        return {self._target_of(key) for key, entry in entries if key.code in codes and not entry.ended}
+
+    def _target_of(self, key: Key) -> str:
+        return "" if key.subject in {self._job.name, self._job.subject} else key.subject
 
     def end(self, run: RunReport, cluster: str, chosen: tuple[str, ...]) -> None:
         """Tell each failure, the end of earlier findings, and what an earlier run could not deliver."""
         subject = self._job.subject if cluster else self._job.name
-        findings = (replace(finding, subject=finding.subject or subject) for finding in run_findings(run))
+        unnamed = "the target of the copies" if self._command == "copy" else "the primary target"
+        raised = (*run_findings(run), *loss_findings(self._take_notes(run).holdings, unnamed))
+        findings = (replace(finding, subject=finding.subject or subject) for finding in raised)
         current = {Key(cluster, finding.code, finding.subject): Open(finding, chosen) for finding in findings}
         if self._names:
             self._observe(run, cluster, current)
@@ -88,9 +110,51 @@ class RunNotifications:
         else:  # no receiver can change this ping, so none delays it
             _at_once((ping, partial(self._tell, current)))
 
-    def _observe(self, run: RunReport, cluster: str, current: Mapping[Key, Open]) -> None:
+    def end_for_others(self, run: RunReport, cluster: str, others: Iterable[LedgerStore]) -> None:
+        """After a backup's `end`, tell which failures of other jobs are over: they may run only weekly."""
+        if not self._names or self._ledger.job is None or not run.result.succeeded:
+            return
+        emptied = {known.target for known in self._ledger.job.holdings if known.lost_at}
+        for store in others:
+            ledger = SavedLedger(store, lambda _error: None)  # its own job reports that
+            ledger.sync()
+            if ledger.job is not None and ledger.job.receivers == self._job.receivers:
+                self._end_failures(ledger, ledger.job, run, cluster, emptied)
+
+    def _end_failures(
+        self, ledger: SavedLedger, notes: JobNotes, run: RunReport, cluster: str, emptied: set[str]
+    ) -> None:
+        def is_over(key: Key, entry: Entry) -> bool:
+            comparable = key.cluster == cluster and key.subject not in emptied
+            return comparable and backup_disproves(run, key.code, key.subject, entry.since, notes)
+
+        ledger.entries = {
+            name: {
+                key: replace(entry, ended=entry.ended or State.RESOLVED) if is_over(key, entry) else entry
+                for key, entry in own.items()
+            }
+            for name, own in ledger.entries.items()
+        }
+        ledger.sync()
+        # A receiver that has just failed would only delay the command again.
+        names = [name for name in self._names if name not in self._ledger.outages]
+        now = self._clock.now()
+        self._deliver(ledger, {name: owed(ledger.entries, name, {}, names, now) for name in names}, now)
+        ledger.sync()
+
+    def _take_notes(self, run: RunReport) -> JobNotes:
+        if not self._names:
+            return JobNotes()
         ledger = self._ledger
         ledger.sync()
+        failing = self._subjects_of(Code.BACKUP_FAILING, Code.PRIMARY_TARGET_FAILING, Code.COPY_FAILED)
+        ledger.job = replace(
+            notes_after(ledger.job or JobNotes(), run, failing), receivers=self._job.receivers
+        )
+        return ledger.job
+
+    def _observe(self, run: RunReport, cluster: str, current: Mapping[Key, Open]) -> None:
+        ledger = self._ledger
         failures = {key for key in current if key.code == FAILURES[self._command]}  # each one is news
         ledger.entries = observe(
             {
@@ -106,8 +170,7 @@ class RunNotifications:
     def _ending(self, key: Key, run: RunReport, cluster: str) -> State | None:
         if cluster and key.cluster not in {"", cluster}:  # it was renamed
             return State.REMOVED if run.result.succeeded else None
-        subject = "" if key.subject in {self._job.name, self._job.subject} else key.subject
-        return ENDINGS[absence_after(run, key.code, subject)]
+        return ENDINGS[absence_after(run, key.code, self._target_of(key))]
 
     def _tell(self, current: Mapping[Key, Open]) -> tuple[Notice, ...]:
         """Send each receiver what it is owed. Returns why the ping must fail, if findings reach nobody."""
@@ -115,6 +178,19 @@ class RunNotifications:
         if not self._names:
             return ()
         due = {name: owed(ledger.entries, name, current, self._names, now) for name in self._names}
+        accepted = self._deliver(ledger, due, now)
+        refusing = [name for name in due if due[name] and name not in accepted]
+        ledger.outages = follow_outages(ledger.outages, refusing, now)
+        ledger.sync()
+        # Without a ledger, no later run would know how long the outage has lasted.
+        patience = timedelta() if ledger.trouble else UNDELIVERABLE_AFTER
+        stuck = undeliverable(ledger.entries, due, ledger.outages, now, patience)
+        return (notice_of("", outage_finding(stuck, ledger.outages)),) if stuck else ()
+
+    def _deliver(
+        self, ledger: SavedLedger, due: Mapping[str, tuple[Notice, ...]], now: datetime
+    ) -> list[str]:
+        """Send all messages at once. Returns the receivers that accepted theirs."""
         accepted: list[str] = []
 
         def tell(name: str) -> None:
@@ -124,13 +200,7 @@ class RunNotifications:
         _at_once(partial(tell, name) for name in due if due[name] and name in self._usable)
         for name in accepted:
             ledger.entries = delivered(ledger.entries, name, due[name], now)
-        refusing = [name for name in due if due[name] and name not in accepted]
-        ledger.outages = follow_outages(ledger.outages, refusing, now)
-        ledger.sync()
-        # Without a ledger, no later run would know how long the outage has lasted.
-        patience = timedelta() if ledger.trouble else UNDELIVERABLE_AFTER
-        stuck = undeliverable(ledger.entries, due, ledger.outages, now, patience)
-        return (notice_of("", outage_finding(stuck, ledger.outages)),) if stuck else ()
+        return accepted
 
     def _send_ping(self, kind: Kind, notices: tuple[Notice, ...] = ()) -> None:
         # Each command has its own ping: a scrub that passes must not hide missing backups.

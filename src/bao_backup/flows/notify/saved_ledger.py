@@ -7,6 +7,7 @@ from collections.abc import Callable
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.roster import Roster
 from bao_backup.core.notify.ledger import (
+    JobNotes,
     Ledger,
     Notes,
     Outages,
@@ -39,6 +40,7 @@ class SavedLedger:
         roster: the clusters that the manager backs up. It is stored with the ledger.
         summaries: when each receiver got its last one. They are stored with it, too.
         outages: since when receivers refuse their messages. So are they.
+        job: what a job from cron remembers. None for a manager.
         trouble: why the store failed at the last `sync`.
     """
 
@@ -47,6 +49,7 @@ class SavedLedger:
         self.roster: Roster = {}
         self.summaries: Summaries = {}
         self.outages: Outages = {}
+        self.job: JobNotes | None = None
         self.trouble: BaoBackupError | None = None
         self._store, self._warn = store, warn
         self._saved: tuple[Ledger, Notes] | None = None
@@ -66,7 +69,8 @@ class SavedLedger:
                 self.roster = notes.clusters | self.roster
                 self.summaries = notes.summaries | self.summaries
                 self.outages = self.outages | notes.outages
-            notes = Notes(clusters=self.roster, summaries=self.summaries, outages=self.outages)
+                self.job = self.job or notes.job
+            notes = Notes(clusters=self.roster, summaries=self.summaries, outages=self.outages, job=self.job)
             if (current := (self.entries, notes)) != self._saved:
                 self._store.save(encode_ledger(*current))
                 self._saved = current

@@ -107,7 +107,9 @@ def verify_command(
         moves_on = key in {None, LATEST, OLDEST, RANDOM}  # to other backups, from night to night
         damaged = selected.damaged or [b.key for b in stored if b.damaged and b not in backups]
         passed_over = damaged if moves_on else ()
-        return VerifyRequest(selected, backups, identities_in(source.identity_files), passed_over)
+        return VerifyRequest(
+            selected, backups, identities_in(source.identity_files), passed_over, len(stored)
+        )
 
     with reporter_for(quiet=quiet) as reporter:
         collected, ended = run_task(

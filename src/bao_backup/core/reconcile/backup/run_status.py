@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import KeysState
+from bao_backup.core.catalog.holdings import follow_holdings
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
@@ -41,6 +42,10 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     duration = format_duration(result.finished - result.started)
     done = PastSlot(attempt.slot, SlotState.DONE, size=result.size, duration=result.finished - result.started)
     deferred, before = current.status.deferred, current.status.last_successful_backup
+    elsewhere = before is not None and before.target != attempt.target
+    record_holdings(
+        current, attempt.target, result, after_failure=elsewhere or current.status.consecutive_failures > 0
+    )
     current.change(
         attempt=replace(attempt, settled=True),
         # A success resets the count of failures.
@@ -89,6 +94,17 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
     _record_move(current, result, before)
     _record_keys(current, result)
     _record_retention(current, result, before)
+
+
+def record_holdings(current: Round, target: str, result: Result, *, after_failure: bool) -> None:
+    """Record what a backup or a copy found in its target, and report that the earlier backups are gone."""
+    known, backup = current.status.holdings, current.document.spec.backup if current.document else None
+    kept = [entry for entry in known if backup is None or entry.target in {"", *backup.target_names}]
+    holdings = follow_holdings(kept, target, result.holdings, result.finished, after_failure=after_failure)
+    current.change(holdings=holdings)
+    for entry in holdings:
+        if entry.lost_at is not None and entry not in known:
+            current.report("BackupsMissing", entry.describe_loss(), warning=True)
 
 
 def record_warnings(current: Round, work: str, result: Result | None) -> None:
@@ -182,7 +198,8 @@ def _record_retention(current: Round, result: Result, before: SuccessfulBackup |
             "changed, something else deletes them, such as a lifecycle rule of the bucket"
         )
         current.set_condition("RetentionEnforced", "False", "BackupsMissing", message, since=result.finished)
-        current.report("BackupsMissing", message, warning=True)
+        if not any(entry.lost_at and not entry.target for entry in current.status.holdings):
+            current.report("BackupsMissing", message, warning=True)
         return
     if retention.failed_count == 0:
         message = f"{retention.kept} kept, {retention.dropped_count} dropped"

@@ -22,7 +22,7 @@ from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
 from bao_backup.core.reconcile.backup.repeats import repeat_after_copy
 from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.reconcile.backup.run_status import record_checks, record_warnings
+from bao_backup.core.reconcile.backup.run_status import record_checks, record_holdings, record_warnings
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, UpkeepSpec, kinds_of
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
@@ -249,9 +249,11 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
     # A run that began before the repair may fail, and its repeat stays due.
+    had_failed = status.last is not None and status.last.outcome != "Passed"
     status = replace(status, active=None, last=last, repeat_due=status.repeat_due and not result.succeeded)
     record_warnings(current, kind.words, result)
     if kind.task is Task.COPY:
+        record_holdings(current, kind.target or COPY, result, after_failure=had_failed)
         record_holds_of_copy(current, kind.target or COPY, result)
         repeat_after_copy(current, kind.target, result)
     if not kind.target:

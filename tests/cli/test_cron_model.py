@@ -1,0 +1,308 @@
+"""Nights of cron with real commands and folders: beliefs follow the truth in each target, and never lead it.
+
+What is true comes from the faults that were switched on, never from a result.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import shutil
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from tests.cli.commands.test_verify import flip
+from tests.harness.receivers import Hook
+
+from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
+
+#: Set MODEL_SEEDS to search further.
+SEEDS = range(int(os.environ.get("MODEL_SEEDS", "2")))
+NIGHTS = 10
+#: As in a finding's subject, the primary target has no name. The second one is a fallback.
+PRIMARY, SPARE, OFFSITE = TARGETS = ("", "spare", "offsite")
+
+
+class Crontab:
+    """A backup and a scrub with one receiver, a ping, and three targets whose disks come and go."""
+
+    def __init__(self, world, command, hook, ping):
+        self.world, self.command, self.hook, self.ping = world, command, hook, ping
+        #: Targets whose disk is not mounted, and those of them in whose place somebody made a folder.
+        self.unmounted, self.created = set(), set()
+        #: Those into whose new folder a backup has written.
+        self.emptied = set()
+        #: Targets that have left the document: the job does not know that they held backups.
+        self.forgotten = set()
+        self.left, self.damaged, self.denied = set(), None, False
+        #: (code, subject) -> the last notice.
+        self.believes, self.heard = {}, []
+        self._token = (world.folder / "secrets/token/token").read_text()
+        for name in (SPARE, OFFSITE):
+            self.folder(name).mkdir()
+        self.configure()
+        self.backup()
+
+    def folder(self, name):
+        return self.world.folder / (name or "target")
+
+    def configure(self, **offsite):
+        """Write the document, with these further fields of the off-site target."""
+        own = {SPARE: {"fallback": True}, OFFSITE: offsite}
+        targets = [
+            {"name": name, "target": {"provider": "file", "path": str(self.folder(name))}, **own[name]}
+            for name in own
+            if name not in self.left
+        ]
+        self.world.configure(self.world.document(secondaryTargets=targets))
+
+    # --- what happens by day --------------------------------------------------------------------
+
+    def unmount(self, name):
+        self.folder(name).rename(self.folder(name).with_suffix(".disk"))
+        self.unmounted.add(name)
+
+    def create(self, name):
+        self.folder(name).mkdir()
+        self.created.add(name)
+
+    def mount(self, name):
+        if name in self.created:
+            shutil.rmtree(self.folder(name))
+        self.folder(name).with_suffix(".disk").rename(self.folder(name))
+        self.unmounted.discard(name)
+        self.created.discard(name)
+        self.emptied.discard(name)
+
+    def switch_login(self):
+        self.denied = not self.denied
+        self.world.set_token("wrong" if self.denied else self._token)
+
+    def damage(self):
+        """Change a byte of the primary target's first backup."""
+        self.damaged = min(self.folder(PRIMARY).rglob("*.snap"))
+        flip(self.damaged, -20)
+        os.utime(self.damaged, (0, 0))  # so a scrub is due
+
+    def repair(self):
+        """As the finding says."""
+        assert self.command("copy", "--target-name", OFFSITE, "--into", "primary").code == 0
+        self.damaged = None
+
+    # --- the jobs -------------------------------------------------------------------------------
+
+    def works(self, name):
+        return name not in self.left and (name not in self.unmounted or name in self.created)
+
+    def run(self, *line):
+        """Run a job, and check each all-clear. Returns its exit code."""
+        code = self.command(*line, "--notify", self.hook.address, "--ping", self.ping.address).code
+        while self.hook.accepted:
+            for notice in json.loads(self.hook.accepted.pop(0).body)["data"]["findings"]:
+                self._hear(notice)
+        return code
+
+    def backup(self):
+        """The backup job. Afterwards its receiver believes what is true of each target that it tried."""
+        code, alive = self.run("backup"), self.hook.status == 200
+        assert bool(code) == (self.denied or not (self.works(PRIMARY) or self.works(SPARE)))
+        if not code:
+            self.emptied |= self.created - self.left
+        if not alive:
+            return
+        assert self.ping_fails == bool(code)
+        self.expect("BackupFailing", "", bool(code))
+        if not code:
+            self.expect("PrimaryTargetFailing", "", not self.works(PRIMARY))
+            self.expect("CopyFailed", OFFSITE, OFFSITE not in self.left and not self.works(OFFSITE))
+            if self.works(PRIMARY):
+                self.expect("CopyFailed", SPARE, not self.works(SPARE))
+            for name in filter(self.works, TARGETS):
+                self.expect("BackupsMissing", name, name in self.emptied)
+
+    def scrub(self):
+        """The scrub job. It shows nothing of a target that is empty."""
+        self.run("scrub")
+        for name in TARGETS if self.hook.status == 200 else ():
+            if name not in self.created:
+                self.expect("ScrubFailed", name, name not in self.left and not self.works(name))
+
+    @property
+    def ping_fails(self):
+        return self.ping.accepted[-1].target.endswith("/fail")
+
+    def expect(self, code, subject, true):
+        assert ((code, subject) in self.believes) == true, f"{code} ({subject}) is {true}"
+
+    def _hear(self, notice):
+        state, code, name = notice["state"], notice["code"], notice["subject"]
+        self.heard.append((state, code, name))
+        if code == "RunWarning":
+            return
+        if state in {"firing", "reminder"}:
+            self.believes[code, name] = notice
+            return
+        self.believes.pop((code, name), None)
+        if state == "removed":
+            assert name in self.left
+        elif code == "BackupFailing":
+            assert not self.denied
+        elif code == "BackupsMissing":
+            assert name not in self.emptied
+        else:
+            assert self.works(name), f"{code} ({name}) ended before its repair"
+            assert code != "ScrubFailed" or any(self.folder(name).rglob("*.snap"))
+            assert code != "ScrubFailed" or name or not self.damaged
+
+
+@pytest.fixture
+def crontab(world, command, server):  # noqa: ARG001 - the document names the server
+    """A crontab after its first night."""
+    with Hook() as hook, Hook() as ping:
+        yield Crontab(world, command, hook, ping)
+
+
+def happen(crontab, chance):
+    """One event. Returns its name."""
+    name, roll = chance.choice(TARGETS), chance.random()
+    if roll < 0.1 or (crontab.denied and roll < 0.6):
+        crontab.switch_login()
+        return f"the login is {'denied' if crontab.denied else 'right'}"
+    if roll < 0.2 and OFFSITE not in crontab.created:
+        crontab.left ^= {OFFSITE}
+        crontab.forgotten.add(OFFSITE)
+        crontab.configure()
+        return f"left: {crontab.left}"
+    # A new primary folder gets its history back from the fallback, so only the off-site one is emptied.
+    may_create = name == OFFSITE and name not in crontab.created | crontab.forgotten
+    if name not in crontab.unmounted:
+        event = crontab.unmount
+    else:
+        event = crontab.create if may_create and chance.random() < 0.6 else crontab.mount
+    event(name)
+    return f"{event.__name__} {name or 'primary'}"
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_receiver_believes_what_is_true(crontab, seed):
+    """In the end all is repaired, and nothing is believed."""
+    chance = random.Random(seed)
+    for _ in range(NIGHTS):
+        print(happen(crontab, chance))
+        crontab.backup()
+        if chance.random() < 0.4:
+            crontab.scrub()
+    for name in sorted(crontab.unmounted):
+        crontab.mount(name)
+    if crontab.denied:
+        crontab.switch_login()
+    crontab.backup()
+    crontab.scrub()
+    assert crontab.believes == {}
+
+
+def test_a_copy_that_is_not_tried_stays_failed(crontab):
+    """Also while a fallback takes the backup, and while none does. Then the target leaves the document."""
+    for name in (OFFSITE, PRIMARY, SPARE):
+        crontab.unmount(name)
+        crontab.backup()
+        crontab.expect("CopyFailed", OFFSITE, true=True)
+    crontab.left.add(OFFSITE)
+    crontab.configure()
+    crontab.backup()
+    assert ("removed", "CopyFailed", OFFSITE) in crontab.heard
+
+
+def test_a_failed_copy_does_not_wait_for_its_schedule(crontab):
+    """Only a copy shows that the target is repaired."""
+    crontab.configure(schedule="0 0 29 2 *")
+    crontab.unmount(OFFSITE)
+    crontab.backup()
+    crontab.mount(OFFSITE)
+    for _ in range(2):
+        crontab.backup()
+    assert len(list(crontab.folder(OFFSITE).rglob("*.snap"))) == 3
+
+
+def test_each_target_has_its_own_finding(crontab):
+    """A second failure does not hide behind the first, and an empty folder passes no scrub."""
+    for name in (PRIMARY, OFFSITE):
+        crontab.unmount(name)
+    crontab.scrub()
+    crontab.mount(PRIMARY)
+    crontab.create(OFFSITE)
+    crontab.scrub()
+    assert list(crontab.believes) == [("ScrubFailed", OFFSITE)]
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+@pytest.mark.parametrize("name", [PRIMARY, OFFSITE])
+def test_a_new_folder_is_no_all_clear(crontab, name, by_hand):
+    """Also if a person makes the first backup in it. The alarm ends when the disk is back."""
+    crontab.left.add(SPARE)
+    crontab.configure()
+    crontab.unmount(name)
+    crontab.run("backup")
+    (notice,) = crontab.believes.values()
+    assert notice["remedy"].index("mounted") < notice["remedy"].index("create")
+    crontab.create(name)
+    crontab.emptied.add(name)
+    if by_hand:
+        assert crontab.command("backup").code == 0
+    for _ in range(2):
+        crontab.run("backup")
+        assert list(crontab.believes) == [("BackupsMissing", name)]
+    crontab.mount(name)
+    crontab.run("backup")
+    assert crontab.believes == {}
+
+
+@pytest.mark.parametrize(("line", "code"), [("scrub", "ScrubFailed"), ("verify --all", "VerifyFailed")])
+def test_repaired_damage_ends_with_the_next_backup(crontab, line, code):
+    """The job that found it may not run for a week."""
+    crontab.damage()
+    assert crontab.run(*line.split()) == 6
+    crontab.backup()
+    crontab.expect(code, PRIMARY, true=True)
+    crontab.repair()
+    crontab.backup()
+    assert crontab.believes == {}
+    assert crontab.run(*line.split()) == 0
+    assert crontab.heard.count(("resolved", code, PRIMARY)) == 1
+
+
+def test_another_jobs_receiver_is_not_mistaken_for_ours(crontab):
+    """Both are called "default"."""
+    crontab.damage()
+    with Hook() as other:
+        line = ("verify", "--all", "--notify", other.address)
+        assert crontab.command(*line).code == 6
+        crontab.repair()
+        crontab.backup()
+        assert (crontab.heard, crontab.command(*line).code) == ([], 0)
+        assert [state for state, _, _ in other.told()] == ["firing", "resolved"]
+
+
+def test_the_backups_copy_ends_the_failure_of_a_copy_job(crontab):
+    """And a copy to another target does not."""
+    crontab.unmount(OFFSITE)
+    assert [crontab.run("copy", "--into", name) for name in (OFFSITE, SPARE)] == [5, 0]
+    crontab.expect("CopyFailed", OFFSITE, true=True)
+    crontab.mount(OFFSITE)
+    crontab.backup()
+
+
+def test_the_ping_fails_while_a_warning_reaches_nobody(crontab, time_machine):
+    """Not for a short outage. A run's success does not hide it."""
+    crontab.unmount(OFFSITE)
+    crontab.hook.status = 500
+    fails = []
+    for later in (timedelta(), timedelta(), UNDELIVERABLE_AFTER):
+        time_machine.move_to(datetime.now(UTC) + later, tick=True)
+        crontab.backup()
+        fails.append(crontab.ping_fails)
+    assert fails == [False, False, True]
+    assert b"cannot be delivered to default" in crontab.ping.accepted[-1].body
+    crontab.hook.status = 200
+    crontab.backup()
