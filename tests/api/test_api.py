@@ -67,6 +67,21 @@ def test_a_restore_changes_the_server_only_after_true(
     assert done.safety_key in {backup.key for backup in catalogue.backups()}
 
 
+def test_an_exception_of_confirm_is_the_cause_and_no_internal_error(
+    catalogue: Catalogue, server: Server
+) -> None:
+    """As with the progress callback."""
+
+    def confirm(_proposal):
+        raise CallersError
+
+    catalogue.back_up(server)
+    with pytest.raises(api.InterruptedRunError) as caught:
+        catalogue.restore("latest", server, confirm=confirm)
+    assert isinstance(caught.value.__cause__, CallersError)
+    assert len(catalogue.backups()) == 1
+
+
 def test_a_check_reports_the_server_and_the_target(catalogue: Catalogue, server: Server) -> None:
     """Without a server, the lines about it are skipped."""
     report = catalogue.check(server)

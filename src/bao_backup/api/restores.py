@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.api.drills import Keys, source_of
 from bao_backup.api.operation import OnProgress, operation
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
@@ -48,9 +49,15 @@ def restore_cluster(
         settings = find_settings(context)
 
         def agree(proposal: Proposal, _: Cancellation) -> None:
-            if confirm(proposal) is not True:
-                doing = f"restore {settings.namespace}/{settings.name}"
-                raise ConfigurationError(doing, "confirm did not return True", hint="nothing was changed")
+            doing, hint = f"restore {settings.namespace}/{settings.name}", "nothing was changed"
+            try:
+                agreed = confirm(proposal)
+            except BaoBackupError:
+                raise
+            except Exception as error:  # the caller's, so no defect of this program
+                raise InterruptedRunError(doing, "confirm raised an exception", hint=hint) from error
+            if agreed is not True:
+                raise ConfigurationError(doing, "confirm did not return True", hint=hint)
 
         context.cancellation.limit(settings.deadline_seconds)
         ended = execute_restore(
