@@ -89,6 +89,9 @@ def assert_tells_the_truth(result, run):
     assert is_true, message
     assert result.exit_code in codes, message
     assert SECRET not in message
+    if result.exit_code == 9:
+        assert "raft join -address=https://node2:8200" in message
+        assert ("unseal -address=https://node0:8200" in message) == (run.servers.seal_type == "shamir")
 
 
 @pytest.mark.parametrize(("seal_type", "calls"), [("shamir", SHAMIR_CALLS), ("static", STATIC_CALLS)])
@@ -98,6 +101,7 @@ def test_without_a_fault_these_are_all_the_steps(tmp_path, seal_type, calls):
     result = run.end()
     assert (result.reason, run.servers.calls) == ("RestoreSucceeded", calls)
     assert result.restart_required == (seal_type == "static")
+    assert ("standbys may refuse logins" in result.next_step) == (seal_type == "static")
     assert ("leave https://node1:8200 running" in result.next_step) == (seal_type == "static")
 
 
@@ -225,6 +229,7 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
     result = run.end()
     assert (result.reason, stuck.received_keys, other.state) == ("NodesNotJoined", [], NodeState.STANDBY)
     assert "failed to get raft challenge" in result.message
+    assert "only if one had the node_id of https://node0:8200: correct it, stop all" in result.message
     assert_tells_the_truth(result, run)
 
 

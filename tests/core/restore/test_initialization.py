@@ -6,6 +6,10 @@ from bao_backup.core.errors.restore import AlreadyInitializedError
 from bao_backup.core.restore.initialization import refuse_initialized
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.snapshot.contents import Seal
+
+SHAMIR = Seal(type="shamir", shares=3, threshold=2)
+TRANSIT = Seal(type="transit", shares=1, threshold=1)
 
 
 @pytest.mark.parametrize(
@@ -18,5 +22,26 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
         NodeStatus(address="https://b:8200", state=other, initialized=other is NodeState.ACTIVE),
     ]
     with pytest.raises(AlreadyInitializedError) as refused:
-        refuse_initialized(nodes)
+        refuse_initialized(nodes, SHAMIR, "")
     assert advice in refused.value.hint
+
+
+@pytest.mark.parametrize(
+    ("seal", "cluster_id", "said", "unsaid"),
+    [
+        (SHAMIR, "old", "earlier; unseal https://b:8200; join https://c:8200 to it", "empty their data"),
+        (TRANSIT, "old", "restart every unsealed server once, and https://a:8200 last", "unseal https"),
+        (SHAMIR, "another", "empty their data folders", "already leads"),
+        (SHAMIR, "", "empty their data folders", "already leads"),
+    ],
+)
+def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(seal, cluster_id, said, unsaid):
+    """People repeat an interrupted command, or run it for one replaced node."""
+    nodes = [
+        NodeStatus(address="https://a:8200", state=NodeState.ACTIVE, initialized=True, cluster_id="old"),
+        NodeStatus(address="https://b:8200", state=NodeState.SEALED, initialized=True),
+        NodeStatus(address="https://c:8200", state=NodeState.NOT_INITIALISED, initialized=False),
+    ]
+    with pytest.raises(AlreadyInitializedError) as refused:
+        refuse_initialized(nodes, seal, cluster_id)
+    assert (said in refused.value.hint, unsaid in refused.value.hint) == (True, False)

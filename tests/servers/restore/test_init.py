@@ -116,6 +116,8 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     assert rest == [f"{address} has joined, and is unsealed" for address in others]
     assert "not checked: secrets, logins" in ended.err
     assert [node.health() for node in cluster.nodes] == [ACTIVE, STANDBY, STANDBY]
+    again = begin(site, lost, cluster).wait()
+    assert (again.code, "already leads the backup's cluster" in again.err) == (4, True), again.err
     assert_serves(cluster, lost)
 
 

@@ -102,15 +102,16 @@ def _find_out(proposal: InitProposal) -> str:
     first = proposal.new_nodes[0]
     if not proposal.seal.automatic:
         keys = describe_needed_keys(proposal.seal)
-        sign = f"it seals itself and then opens with {keys}"
+        sign = f"it seals itself and then opens with {keys} ({_unseal(proposal, first)})"
     elif expected := _expected_id(proposal):
         sign = f"{_command(proposal, 'status', first)} shows the cluster id {expected}"
     else:
         sign = "a login from the time of the backup works"
-    then = f" (then {_restart(proposal)})" if proposal.seal.automatic else ""
+    steps = steps_after(proposal, sealed=False, waiting=proposal.new_nodes[1:])
+    then = f"; if it has the backup, {'; '.join(steps)}" if steps else ""
     return (
-        f"{first.name} is initialised with throwaway keys, and may have the backup: it has if {sign}{then};"
-        f" otherwise {_start_over(proposal)}"
+        f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {sign};"
+        f" otherwise {_start_over(proposal)}{then}"
     )
 
 
@@ -130,7 +131,10 @@ def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> N
     first = proposal.new_nodes[0]
     why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
     state = f"{first.name} serves the backup: {_NOT_AGAIN}; the logs of the others say why they do not join"
-    hint = "; ".join((state, *steps_after(proposal, sealed=False, waiting=waiting)))
+    causes = "check that the servers reach each other's cluster_addr, and that each has its own node_id"
+    # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
+    shared_id = f"only if one had the node_id of {first.name}: correct it, {_start_over(proposal)}"
+    hint = "; ".join((state, causes, *steps_after(proposal, sealed=False, waiting=waiting), shared_id))
     return NodesNotJoinedError(f"join the other nodes to {first.name}", why, hint=hint)
 
 
@@ -168,7 +172,8 @@ def _restart(proposal: InitProposal) -> str:
     first = proposal.new_nodes[0].name
     return (
         f"restart every unsealed server once, one at a time, and {first} last: until then they may use the"
-        " Raft TLS key of the throwaway cluster, which cuts off any node that starts later"
+        " Raft TLS key of the throwaway cluster, which cuts off any node that starts later, and standbys may"
+        " refuse logins"
     )
 
 

@@ -103,19 +103,48 @@ def seal_of_backup(inventory: Inventory, *, keys_given: bool) -> Seal:
     return seal
 
 
-def refuse_initialized(nodes: Sequence[NodeStatus]) -> None:
-    """Raise AlreadyInitializedError if a server is initialised: its cluster may still be alive."""
+def refuse_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str) -> None:
+    """Raise AlreadyInitializedError if a server is initialised: its cluster may still be alive.
+
+    `seal` and `cluster_id` are the backup's. The id is empty if it is unknown.
+    """
     found = [f"{node.name} is initialised ({node.description})" for node in nodes if node.initialized]
     if not found:
         return
     hint = AlreadyInitializedError.default_hint
-    if all(node.state is NodeState.SEALED for node in nodes if node.initialized):
+    leaders = [node for node in nodes if node.state is NodeState.ACTIVE and node.cluster_id == cluster_id]
+    if cluster_id and leaders:
+        hint = _complete_cluster(leaders[0], nodes, seal)
+    elif all(node.state is NodeState.SEALED for node in nodes if node.initialized):
         hint = (
             f"{UNCHANGED}; if a sealed server has the data that you want, as after an earlier restore, unseal"
             " it, and let new nodes join it; if it has joined a living cluster by its retry_join, only unseal"
             " it; if its data is of no use, stop the new servers and empty their data folders"
         )
     raise AlreadyInitializedError(_DOING, "; ".join(found), hint=hint)
+
+
+def _complete_cluster(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Seal) -> str:
+    """The hint if the backup's cluster runs: one node was replaced, or a restore was interrupted."""
+
+    def names(state: NodeState) -> str:
+        return ", ".join(node.name for node in nodes if node.state is state)
+
+    steps = [
+        UNCHANGED,
+        f"{leader.name} already leads the backup's cluster, which has survived or was restored earlier",
+    ]
+    if seal.automatic:
+        steps.append(
+            f"if --init has just restored it, restart every unsealed server once, and {leader.name} last"
+        )
+    elif sealed := names(NodeState.SEALED):
+        steps.append(f"unseal {sealed}")
+    if new := names(NodeState.NOT_INITIALISED):
+        then = "" if seal.automatic else ", and then unseal"
+        steps.append(f"join {new} to it, by retry_join or `operator raft join`{then}")
+    steps.append("to roll its data back, restore without --init")
+    return "; ".join(steps)
 
 
 def refuse_unverified(nodes: Sequence[NodeStatus]) -> None:

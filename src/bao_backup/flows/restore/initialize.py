@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import RestoreError
 from bao_backup.core.restore.compatibility import (
@@ -42,6 +43,7 @@ from bao_backup.core.restore.initialization import (
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.core.snapshot.contents import Seal
 from bao_backup.file_names import ends_with_command
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.restore.first_node import FirstNode
@@ -131,7 +133,7 @@ class InitFlow:
         self.key, contents = backup.stored.key, backup.contents
         self.warnings = (*self._lookup_warnings, *backup.warnings)  # a failed check keeps them
         seal = seal_of_backup(contents.inventory, keys_given=self._check_keys is not None)
-        given, former = self._wait_for_new_server()
+        given, former = self._wait_for_new_server(seal, backup.receipt)
         nodes, absent = sort_nodes(given)
         warnings = list(self.warnings)
         for node in nodes:
@@ -167,12 +169,12 @@ class InitFlow:
         file = self._settings.bao.connection.ca_file
         return "" if self._settings.restore or ends_with_command(file) else file
 
-    def _wait_for_new_server(self) -> _Survey:
+    def _wait_for_new_server(self, seal: Seal, receipt: Receipt | None) -> _Survey:
         clock, cancellation, reporter, _ = self._context
         allowed = min(self._retry.leader_wait, self._retry.refused_wait)
         until, reported = clock.monotonic() + allowed, ""
         while True:
-            found = self._survey()
+            found = self._survey(seal, receipt)
             if any(node.state is NodeState.NOT_INITIALISED for node in found.given):
                 return found
             error, remaining = no_server_error(found.given), cancellation.remaining
@@ -183,10 +185,10 @@ class InitFlow:
                 reported = error.why
             cancellation.wait(self._retry.pause)
 
-    def _survey(self) -> _Survey:
+    def _survey(self, seal: Seal, receipt: Receipt | None) -> _Survey:
         """Ask all servers. Raises if one of them is or may be initialised."""
         given, former = self._servers.survey(), self._former.survey() if self._former else ()
-        refuse_initialized((*given, *former))
+        refuse_initialized((*given, *former), seal, receipt.cluster.id if receipt else "")
         refuse_unverified((*given, *former))
         return _Survey(given, former)
 
@@ -202,7 +204,7 @@ class InitFlow:
             raise InternalError(f"restore {proposal.location}", "this flow has initialised a server already")
         self._proposal = proposal
         # A person may have taken long to answer.
-        now = self._survey().given
+        now = self._survey(proposal.seal, proposal.receipt).given
         if changed := [node.name for node in proposal.new_nodes if node not in now]:
             why = f"{', '.join(changed)} does not answer as it did before the confirmation"
             raise RestoreError(f"restore {proposal.location}", why, hint="run it again")
