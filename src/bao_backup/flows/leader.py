@@ -31,6 +31,8 @@ class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
     #: The same where every connection is refused, if that is less. Then a person waits, who is told of the
     #: option --wait.
     refused_wait: float = inf
+    #: The same where no server is initialised, if that is less.
+    uninitialized_wait: float = inf
 
 
 def pause_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
@@ -73,6 +75,8 @@ def wait_for_leader(
             allowed, more = policy.leader_wait, ""
             if isinstance(error, ServerAddressError):
                 allowed = min(allowed, policy.wrong_address_wait)
+            elif error.uninitialized:
+                allowed = min(allowed, policy.uninitialized_wait)
             elif error.refused and policy.refused_wait < allowed:
                 allowed, more = policy.refused_wait, "; --wait DURATION changes this"
             if not error.transient or waited >= allowed or out_of_time:

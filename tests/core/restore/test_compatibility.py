@@ -378,8 +378,8 @@ def test_a_node_that_takes_no_part_is_told() -> None:
 @pytest.mark.parametrize(
     ("states", "words"),
     [
-        ([NodeState.NOT_INITIALISED] * 3, "initialize: true (--init)"),
-        ([NodeState.NOT_INITIALISED, NodeState.UNREACHABLE], "initialize: true (--init)"),
+        ([NodeState.NOT_INITIALISED] * 3, "with --init"),
+        ([NodeState.NOT_INITIALISED, NodeState.UNREACHABLE], "with --init"),
         ([NodeState.SEALED, NodeState.NOT_INITIALISED], "unseal the cluster first"),
         ([NodeState.SEALED, NodeState.STANDBY], "check that the cluster is running"),
         ([NodeState.UNREACHABLE], "check that the cluster is running"),

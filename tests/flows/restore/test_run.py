@@ -38,6 +38,7 @@ from bao_backup.core.server.nodes import Node
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.restore.run import RestoreFlow
+from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.testing.server import MemoryBao, NodeState
 from bao_backup.testing.server.cluster import MARKER_PATH
@@ -481,6 +482,26 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
         # Nobody should wait five minutes to learn of --init.
         assert (caught.value.hint in site.reporter.words) == (state is NodeState.NOT_INITIALISED)
         site.check(data="new", submissions=0, safety=False)
+
+
+@pytest.mark.parametrize(
+    ("others", "gives_up", "advice"),
+    [
+        (NodeState.NOT_INITIALISED, True, "with --init"),
+        (NodeState.UNREACHABLE, True, "still have their data, start those instead"),
+        (NodeState.SEALED, False, "unseal the cluster first"),
+    ],
+)
+def test_new_servers_are_not_waited_for(others, gives_up, advice) -> None:
+    """Somebody may be unsealing a cluster, but nobody initialises the servers of a lost one."""
+    site = RestoreSite()
+    site.cluster.set_all(others)
+    site.cluster.states[next(iter(site.cluster.states))] = NodeState.NOT_INITIALISED
+    begun = site.clock.monotonic()
+    with pytest.raises(LeaderError) as caught:
+        site.run(bao=site.slow(), retry=RestoreRetryPolicy(pause=0.001, leader_wait=15))
+    assert advice in caught.value.hint
+    assert (site.clock.monotonic() - begun < 15) == gives_up
 
 
 def test_the_cluster_that_was_shown_is_the_one_that_is_overwritten() -> None:

@@ -26,7 +26,7 @@ wait_option = click.option(
     "--wait",
     metavar="DURATION",
     help="How long to wait for a leader, e.g. 10m. Default: 5m; at a terminal 20s if connections are refused;"
-    " and not at all for an address that is wrong.",
+    " 10s for a restore if no server is initialised; and not at all for an address that is wrong.",
 )
 
 
@@ -53,7 +53,7 @@ def retry_policy(kind: type[P], wait: str | None) -> P:
     if duration < timedelta():
         raise ConfigurationError(f"read --wait {wait}", "it is negative; expected a duration such as 10m")
     seconds = duration.total_seconds()
-    return kind(leader_wait=seconds, wrong_address_wait=seconds)
+    return kind(leader_wait=seconds, wrong_address_wait=seconds, uninitialized_wait=seconds)
 
 
 def seconds_of(timeout: str | None) -> float | None:

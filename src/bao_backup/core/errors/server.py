@@ -39,6 +39,8 @@ class LeaderError(BaoBackupError):
     transient = True
     #: Whether every address refused the connection: no server runs there yet, or the port is wrong.
     refused = False
+    #: Whether servers answered, and none of them is initialised.
+    uninitialized = False
     #: The highest Raft index that an unsealed node has applied. 0 if none is unsealed.
     raft_index = 0
 

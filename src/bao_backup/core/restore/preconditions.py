@@ -11,6 +11,7 @@ from bao_backup.core.errors.restore import (
     SafetyBackupError,
 )
 from bao_backup.core.errors.server import LeaderError
+from bao_backup.core.server.no_leader import are_uninitialized
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
 SNAPSHOT_PATH = "sys/storage/raft/snapshot"
@@ -101,8 +102,10 @@ def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
 def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
     """The same error, with a better hint if the nodes are sealed or uninitialised."""
     states = {node.state for node in nodes} - {NodeState.UNREACHABLE}
-    if states and states <= {NodeState.NOT_INITIALISED}:
-        hint = "the servers are new: restore into them with initialize: true (--init)"
+    if are_uninitialized(states):
+        hint = "the servers are new: restore into them with --init, or initialize: true in an OpenBaoRestore"
+        if any(node.state is NodeState.UNREACHABLE for node in nodes):
+            hint += "; if the unreachable ones still have their data, start those instead"
     elif states and states <= {NodeState.SEALED, NodeState.NOT_INITIALISED}:
         hint = "unseal the cluster first: only an active server takes a snapshot"
     else:

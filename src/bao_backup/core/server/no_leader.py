@@ -1,8 +1,10 @@
-"""What the answers of unsealed nodes suggest when none of them leads."""
+"""What the answers of the nodes suggest when none of them leads."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+
+from bao_backup.core.server.nodes import NodeState
 
 _REVIVE = (
     'start and unseal the other nodes; if they are gone for good, follow "Most servers are gone" in'
@@ -12,6 +14,11 @@ _LOG = "its log says why, such as an audit device or a plugin that fails"
 LOST_QUORUM = f"the cluster seems to have lost its quorum: {_REVIVE}"
 CANNOT_START = f"a server wins elections, but seems unable to finish its start: {_LOG}"
 UNDECIDED = f"either a server cannot finish its start: {_LOG}; or the cluster has lost its quorum: {_REVIVE}"
+
+
+def are_uninitialized(states: Iterable[NodeState]) -> bool:
+    """Whether some nodes answer, and none of them is initialised."""
+    return set(states) - {NodeState.UNREACHABLE} == {NodeState.NOT_INITIALISED}
 
 
 def suggest_cause(named: Sequence[str], asked: int) -> str | None:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from bao_backup.core.errors.server import LeaderError, LeaderLostError
 from bao_backup.core.restore.health import HealthSample
 from bao_backup.core.restore.preconditions import no_leader_error
-from bao_backup.core.server.nodes import Leader, NodeState
+from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.restore.login import RestoreLogin
 from bao_backup.flows.run_context import RunContext
@@ -24,6 +24,8 @@ GIB = 1024**3
 class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     """How often and how long a restore retries, in seconds. The run's deadline limits everything."""
 
+    #: New servers get no leader by waiting. But a load balancer may have picked one replaced node.
+    uninitialized_wait: float = 10.0
     #: For each step before the submission.
     attempts: int = 3
     #: The time to wait for a settled leader after the submission: a minimum, and more for each GiB of the
@@ -63,8 +65,9 @@ class RestoreServer:
 
     def find_leader(self) -> Leader:
         """Wait for a leader. If nodes are sealed or uninitialised, the LeaderError says what to do."""
-        # Once there was a leader, the addresses are right.
-        policy = replace(self.retry_policy, refused_wait=inf) if self._leader_found else self.retry_policy
+        policy = self.retry_policy
+        if self._leader_found:  # then the addresses are right, and the cluster exists
+            policy = replace(policy, refused_wait=inf, uninitialized_wait=inf)
         try:
             leader = wait_for_leader(self.bao, self._context, policy, self._advise)
         except LeaderError as error:
@@ -74,7 +77,7 @@ class RestoreServer:
 
     def _advise(self, error: LeaderError) -> None:
         """Say at once what new servers need: they get no leader by waiting."""
-        if self._leader_found or NodeState.NOT_INITIALISED.value not in error.why:
+        if self._leader_found or not error.uninitialized:
             return
         if (explained := no_leader_error(self.bao.nodes(), error)) is not error:
             self._context.reporter.report(explained.hint)

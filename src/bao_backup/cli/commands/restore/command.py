@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -238,6 +239,8 @@ def restore_command(
     retry = invocation.restore_retry
     if _is_job():
         order: RestoreOrder = JobOrder()
+        # An operator may be about to initialise the servers.
+        retry = retry or RestoreRetryPolicy(uninitialized_wait=inf)
     else:
         order = _by_person(source, given)
         retry = retry or retry_policy(RestoreRetryPolicy, given["wait"])
