@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from bao_backup.core.barrier.kv import SecretMetadata, VersionState
+from bao_backup.core.recovery.fields import UnknownFieldsError
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
 from bao_backup.core.text import count_in_words
@@ -54,6 +55,12 @@ def engine_config(text: bytes) -> dict[str, Any] | None:
         "delete_version_after": "-1s" if seconds >> 63 else f"{minutes}{seconds % 60}s",
         "metadata_cas_required": bool(number_field(fields, 400)),
     }
+
+
+def check_engine_config(text: bytes) -> None:
+    """Raise UnknownFieldsError if a configuration that `engine_config` has read sets more than that."""
+    if unknown := read_message(text).keys() - {1, 2, 3, 400}:
+        raise UnknownFieldsError([f"field {number}" for number in unknown])
 
 
 def engine_settings(text: bytes) -> str:

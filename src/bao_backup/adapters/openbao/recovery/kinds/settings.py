@@ -14,7 +14,7 @@ from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.plan import Found, Presence
 from bao_backup.core.recovery.roles import CERT, is_auth, kind_of
-from bao_backup.core.recovery.stored import engine_config
+from bao_backup.core.recovery.stored import check_engine_config, engine_config
 
 _REVIEWER = "token_reviewer_jwt"
 
@@ -26,7 +26,9 @@ class KvSetting(Setting):
 
     def decode(self, text: bytes) -> dict[str, Any] | None:
         """The record is a protobuf message."""
-        return engine_config(text) if text else {}
+        if fields := engine_config(text) if text else {}:
+            check_engine_config(text)
+        return fields
 
     def look(self, item: Item) -> Found:
         """The limits rule all secrets, so they are missing only in an engine that has none."""

@@ -62,6 +62,8 @@ class _Archive(msgspec.Struct):
 class Keys(Part):
     """The keys of an engine. One that exists is never written."""
 
+    verifies_writes = True
+
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Join the two records of each key."""
         if name is not None:

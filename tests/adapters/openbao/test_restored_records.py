@@ -1,0 +1,42 @@
+"""Records of a newer server: a value that this version does not know is named, and never dropped."""
+
+import json
+
+import pytest
+
+from bao_backup.adapters.openbao.recovery.kinds.database import Connections, Roles, StaticRoles
+
+CONNECTION = {"plugin_name": "pg", "connection_details": {}}
+ROLE = {"db_name": "pg", "statements": {}, "default_ttl": 0, "max_ttl": 0}
+
+
+class Stored:
+    """An engine with one record."""
+
+    def __init__(self, folder, record):
+        self._folders = {folder: [("a", json.dumps(record).encode())]}
+
+    def records(self, folder):
+        """As `StoredEngine`."""
+        return iter(self._folders.get(folder, ()))
+
+
+@pytest.mark.parametrize(
+    ("part", "record", "unknown"),
+    [
+        (Connections, CONNECTION | {"new": 0}, ""),
+        (Connections, CONNECTION | {"new": "hunter2"}, "new"),
+        (Roles, ROLE | {"new": {"inner": False}}, ""),
+        (Roles, ROLE | {"statements": {"new": ["hunter2"]}}, "new"),
+        (Roles, ROLE | {"credential_type": 9}, "credential_type"),
+        (StaticRoles, ROLE | {"static_account": {"username": "a", "new": None}}, ""),
+        (StaticRoles, ROLE | {"static_account": {"username": "a", "new": True}}, "new"),
+    ],
+)
+def test_a_database_record(part, record, unknown):
+    """A field that is not set is no obstacle."""
+    (item,) = part(None, "db/", "any/").load(Stored(part.stored, record), None)
+
+    assert item.absent == (
+        unknown and f"this version does not know its value of {unknown}; upgrade bao-backup"
+    )
