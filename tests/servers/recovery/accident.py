@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -45,6 +46,12 @@ class Answer:
     def notes(self) -> dict[str, str]:
         """Path -> note, from its JSON."""
         return {step["path"]: step["note"] for step in json.loads(self.out)["plan"]}
+
+
+def printed_command(answer: Answer) -> list[str]:
+    """The arguments of the one command that a plan has printed."""
+    (line,) = (line for line in answer.err.splitlines() if line.startswith("  bao-backup "))
+    return shlex.split(line)[1:]
 
 
 class Accident:
@@ -116,8 +123,12 @@ class Accident:
         """Run `secrets restore --yes`."""
         server = ("--to", to or self._node.url, "--ca-file", str(self.cluster.ca_file))
         files = ("--token-file", str(self.token), "--unseal-keys", str(self.keys))
+        return self.run(["secrets", "restore", str(self.snapshot), *arguments, *server, *files, "--yes"])
+
+    def run(self, arguments: list[str]) -> Answer:
+        """Run any command."""
         self._capfd.readouterr()
-        code = main(["secrets", "restore", str(self.snapshot), *arguments, *server, *files, "--yes"])
+        code = main(arguments)
         return Answer(code, *self._capfd.readouterr())
 
     def front(self, around: Callable[[HttpRequest, Callable[[], HttpResponse]], HttpResponse]) -> HttpServer:

@@ -105,6 +105,32 @@ def test_an_issuer_comes_back_beside_a_newer_one(site):
         "hosts/issuer/main": "changed",
         "hosts/issuer/old": "only on server",
     }
-    site.ask("DELETE", "hosts/issuer/old")
+    site.ask("PUT", "hosts/issuer/main", {"issuer_name": "newer"})
+    assert site.restore("hosts/issuer/main").code == 0
+    assert site.read("hosts/issuer/main")["public_key"] == old
+    site.ask("DELETE", "hosts/issuer/main")
     assert site.restore("hosts/issuer/default", "--into", "hosts/issuer/former").code == 0
     assert site.read("hosts/issuer/former")["public_key"] == old
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_a_recreated_ca_does_not_sign_unnoticed(site):
+    """The backup's CA comes back beside it, and signs again when that is asked for."""
+    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+    site.back_up()
+    site.ask("PUT", "hosts/roles/staff", ROLE)
+    old = signer(site, "staff")
+    site.ask("DELETE", "hosts/config/ca")
+    site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
+
+    for arguments in (("hosts/", "-r"), ("hosts/", "-r"), ("hosts/issuer/default",)):
+        done = site.restore(*arguments)
+        assert (done.code, "another CA is the default" in done.out) == (0, True), done.err
+        assert done.out.endswith("1 changed at the server and not overwritten\n")
+    assert signer(site, "staff") != old
+
+    assert site.restore("hosts/config/issuers").code == 0
+    assert signer(site, "staff") == old
+    assert len(site.ask("LIST", "hosts/issuers")["data"]["keys"]) == 2
+    assert site.restore("hosts/", "-r").out.endswith("nothing to restore\n")
