@@ -36,7 +36,7 @@ def test_only_the_executor_plans_a_restore_of_items() -> None:
             isinstance(node, ast.Call) and ast.unparse(node.func).split(".")[0] in imported for node in nodes
         ):
             callers.add(file.relative_to(source).as_posix())
-    assert callers == {"executor/item_restore.py", "executor/item_branches.py"}
+    assert callers == {"executor/item_restore.py", "executor/item_branches.py", "executor/item_ties.py"}
 
 
 def test_command_and_api_offer_the_whole_request() -> None:

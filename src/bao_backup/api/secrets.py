@@ -166,7 +166,7 @@ class OpenBackup:
         )
 
     @_with_any_copy
-    def plan_restore(
+    def plan_restore(  # noqa: PLR0913 - the command's options
         self,
         path: str,
         server: Server,
@@ -177,9 +177,10 @@ class OpenBackup:
         version: int = 0,
         server_binary: Path | None = None,
         enable: bool = False,
+        allow_lost_restrictions: bool = False,
     ) -> RestorePlan:
         """What `restore` would write. Writes nothing."""
-        request = ItemRequest(path, recursive, overwrite, into, version, enable=enable)
+        request = ItemRequest(path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions)
         with self._planned(request, server, server_binary) as restore:
             return plan_of(restore)
 
@@ -196,13 +197,14 @@ class OpenBackup:
         version: int = 0,
         server_binary: Path | None = None,
         enable: bool = False,
+        allow_lost_restrictions: bool = False,
     ) -> RestorePlan:
         """Write into a running server, as `secrets restore` with the options of these names.
 
         Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
         done, and raises BaoBackupError otherwise. The same call then goes on.
         """
-        request = ItemRequest(path, recursive, overwrite, into, version, enable=enable)
+        request = ItemRequest(path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions)
         with self._planned(request, server, server_binary) as restore:
             restore.check_rights()
             plan = plan_of(restore)

@@ -53,6 +53,7 @@ from bao_backup.executor.item_branches import (
     branch_of_setting,
     load_part,
 )
+from bao_backup.executor.item_ties import TieOptions, TiePlanner
 from bao_backup.flows.barrier.damage import raise_if_damaged
 from bao_backup.flows.barrier.engines import locate
 from bao_backup.flows.barrier.secrets import read_mounts
@@ -79,6 +80,7 @@ class ItemRequest(NamedTuple):
     #: With a slash at its end. Empty for the root.
     namespace: str = ""
     enable: bool = False
+    allow_lost_restrictions: bool = False
 
 
 @dataclass(frozen=True)
@@ -164,7 +166,7 @@ class ItemRestore:
                     secret, item = read_item(source, keyrings, mount, name, request.version, place.name)
                     destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
                     return OneRestore(destination, secret, item)
-                branch = planner.enabled(mount, name) if request.enable else planner.branch(mount, name)
+                branch = planner.enabled(mount, name) if request.enable else planner.existing(mount, name)
                 path = mount.full_path + name
             restore = ManyRestore(branch.destination, keyrings.aes, source.context)
             restore.path, restore.incomplete = restore.path or path, planner.incomplete
@@ -197,6 +199,8 @@ class _Planner:
         #: The items of several mounts, by whole paths, and their destinations.
         self._items: list[Iterable[Item]] = []
         self._folders: dict[str, Destination] = {}
+        options = TieOptions(request.enable, request.overwrite, request.allow_lost_restrictions)
+        self._ties = TiePlanner(session, backup, lambda: self.mounts, options)
         self.incomplete = ""
 
     @property
@@ -229,7 +233,7 @@ class _Planner:
         if mount.type == "system" and f"{mount.path}{name}/".startswith(PASSWORD_POLICIES):
             return branch_of_password_policies(self._session, stored, selection)
         if is_auth(mount):
-            return branch_of_roles(self._session, stored, selection)
+            return self._ties.guard_roles(mount, selection, branch_of_roles(self._session, stored, selection))
         if mount.type not in KINDS:
             why = f"the engine at {mount.path} is {mount.type}; restorable are kv, {', '.join(KINDS)}"
             policies = f"policies are below {POLICIES}; " if mount.type == "system" else ""
@@ -239,12 +243,26 @@ class _Planner:
         verify_listed(self._backup.source)
         return branch_of_kind(self._session, stored, KINDS[mount.type], selection)
 
+    def existing(self, mount: Mount, name: str) -> Branch:
+        """As `branch`, after what ties logins to a mount that somebody has enabled again."""
+        items, destination = self.branch(mount, name)
+        if not (name or self._request.into or is_auth(mount) or mount.is_policies):
+            self._ties.add_engine(mount)
+        if not self._ties.folders:
+            return Branch(items, destination)
+        folder = destination.path("")
+        self._folders[folder] = destination
+        self._items.append(_below(folder, items, folder))
+        return self._tree()
+
     def enabled(self, mount: Mount, name: str) -> Branch:
         """As `branch`, after the namespaces and the mount that the server lacks."""
         for path in sorted(
             each for each in self.mounts.namespaces if each and mount.namespace.startswith(each)
         ):
             self._add_namespace(path, path)
+            if self._session.is_absent(path):
+                self._ties.add_quotas(path)
         self._add_mount(mount, name, alone=True)
         return self._tree()
 
@@ -260,6 +278,10 @@ class _Planner:
             related = path and (top.startswith(path) or path.startswith(top))
             if related and not path.startswith(tuple(skipped)) and not self._add_namespace(path, top):
                 skipped.append(path)
+        for path in mounts.namespaces:
+            if path and path.startswith(top) and not path.startswith(tuple(skipped)):
+                self._ties.add_quotas(path)
+        self._ties.restores_policies = True
         for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
             selected = mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped))
             if selected and not _is_own(mount):
@@ -311,7 +333,11 @@ class _Planner:
         known = _has_secrets(mount) or (
             kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
         )
+        if not (is_auth(mount) or mount.is_policies or _is_own(mount)):
+            self._ties.add_engine(mount)
         if not (known or name or _is_own(mount)) and self._request.recursive:
+            if is_auth(mount):
+                self._ties.add_method(mount)
             if count := sum(1 for _ in stored.names()):
                 why = f"what a mount of the type {mount.type} holds is not restorable"
                 self._leave_out(mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up anew")
@@ -381,7 +407,8 @@ class _Planner:
         self._items.append([Item(path, absent=why, left_out=True)])
 
     def _tree(self) -> Branch:
-        return Branch(chain(*self._items), Tree(self._session, "", self._folders))
+        tree = Tree(self._session, "", self._folders | self._ties.folders)
+        return Branch(chain(*self._items, self._ties.items()), tree)
 
 
 def _has_secrets(mount: Mount) -> bool:

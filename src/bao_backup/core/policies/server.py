@@ -99,6 +99,11 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody "
             "permanently: anyone who can restore can replace every policy of the server."
         )
+        found.append(
+            "secrets restore needs other permissions, which its --help lists. To restore an auth method "
+            "with its restrictions, they include identity/entity-alias, identity/group-alias, "
+            "identity/mfa/login-enforcement and sys/quotas."
+        )
         if request.auth is not None and not request.auth.role:
             found.append(
                 "The document names no role for restores, so name this login in the OpenBaoRestore, or log "

@@ -183,6 +183,7 @@ class _Limits:
     def __init__(self, method: Method, stored: StoredIdentities, server: Survey) -> None:
         self._method, self._stored, self._directory = method, stored, server.directory
         self._mfa_rules = [*stored.mfa_rules, *(server.mfa_rules or ())]
+        self._held = {alias.id for alias in server.aliases or ()}
         self._parsed: dict[str, list[Rule]] = {}
         self._verdicts: dict[str, bool] = {}
 
@@ -246,7 +247,9 @@ class _Limits:
         return self._parsed[policy]
 
     def _owner(self, alias: Alias) -> Identity | None:
-        return (self._directory.group if alias.of_group else self._directory.entity)(alias.owner)
+        """As it is now if the server holds the alias, and otherwise as it was."""
+        directory = self._directory if alias.id in self._held else self._stored
+        return directory.group(alias.owner) if alias.of_group else directory.entity(alias.owner)
 
     def _with_groups(self, owner: Identity | None) -> Iterator[Identity]:
         """A login sets its own membership in the method's external groups, so those have their own alias."""

@@ -57,6 +57,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     needs: tuple[str, ...] = ()
     #: What a write means for the whole restore. A plan shows each such text once.
     plan_warning: str = ""
+    #: Why a write would grant more than the backup did. Then it is left out, unless the server has it.
+    withheld: str = ""
 
     def __repr__(self) -> str:
         """Only the name."""

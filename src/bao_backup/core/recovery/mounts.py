@@ -19,10 +19,7 @@ _LOCKOUT_FIELDS = {
     "lockout_counter_reset": "user_lockout_counter_reset_duration",
     "disable_lockout": "user_lockout_disable",
 }
-_NEW_METHOD = (
-    "its tokens stay revoked, and it gets a new accessor: logins match no old entity or group, so they lack "
-    "those policies, and MFA rules, disabled entities and policy templates that name the old one do not apply"
-)
+_NEW_METHOD = "its tokens stay revoked, and it gets a new accessor"
 _NANO = 10**9
 
 
@@ -68,8 +65,8 @@ def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
     """The item that creates a namespace, such as "team/a/". Parents come first."""
     parent, slash, name = path[:-1].rpartition("/")
     note = (
-        "creates the namespace; its tokens, token roles, leases, entities, groups, MFA rules, "
-        "password policies and quotas do not come back"
+        "creates the namespace; its tokens, token roles, leases, entities, groups, MFA rules "
+        "and password policies do not come back"
     )
     body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)

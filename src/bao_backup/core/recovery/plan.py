@@ -82,7 +82,7 @@ class Action(StrEnum):
     #: It was deleted or destroyed in the backup.
     NOT_ALIVE = "not alive"
     UNREADABLE = "unreadable"
-    #: It was alive in the backup, and no restore of items can write it.
+    #: It was alive in the backup, and no restore of items can write it, or not safely.
     LEFT_OUT = "left out"
 
     @property
@@ -106,6 +106,11 @@ def decide(item: Item, found: Found | None, *, overwrite: bool, force: bool = Fa
     `force` also overwrites one that is not compared, if it is named alone: in bulk, that might undo a
     rotation.
     """
+    action = _decide(item, found, overwrite=overwrite, force=force)
+    return Action.LEFT_OUT if item.withheld and action.writes else action
+
+
+def _decide(item: Item, found: Found | None, *, overwrite: bool, force: bool) -> Action:
     if item.left_out:
         return Action.LEFT_OUT
     if item.absent or found is None:

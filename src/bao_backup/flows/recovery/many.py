@@ -86,6 +86,8 @@ class ManyRestore:
         self._held = 0
         #: The first item that was to be overwritten, and never is.
         self._not_replaced = ""
+        #: The first item whose write would grant more than the backup did, with the reason.
+        self._withheld = ""
         self.written = 0
         self.refused: list[Step] = []
         self.held_back: list[Step] = []
@@ -120,15 +122,7 @@ class ManyRestore:
             nonlocal compared
             replaces = overwrite and only.lower() in ("", item.name.lower())
             action, name = decide(item, found, overwrite=replaces, force=force), item.name.encode()
-            notes = [item.absent] if found is None else [found.note]
-            if found is not None and action.writes:
-                notes += [found.loss, found.warning, item.note]
-                self.destructive += bool(found.loss)
-                self._warn(item.plan_warning, found.plan_warning)
-            elif action is Action.NOT_COMPARED and found is not None and found.replaceable:
-                notes.append(_OVERWRITE_ALONE)
-                if len(self.replaceable) < _KEPT:
-                    self.replaceable.append(self._destination.path(item.name))
+            notes = [item.absent] if found is None else self._take_notes(item, found, action)
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
             if item.unreadable or item.left_out:
                 self._failures.add(item, self._destination.path(item.name))
@@ -202,6 +196,8 @@ class ManyRestore:
             if self._held:
                 why += f"; {count_in_words(self._held, 'dependent item')} held back"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
+        if self._withheld:
+            raise SecretNotWrittenError(doing, self._withheld, hint=self._done)
         if unreadable := self.counts[Action.UNREADABLE]:
             why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; try another backup for the rest")
@@ -214,6 +210,22 @@ class ManyRestore:
             raise SecretNotWrittenError(
                 doing, self.incomplete, hint=f"{self._done}; try the backup before it"
             )
+
+    def _take_notes(self, item: Item, found: Found, action: Action) -> list[str]:
+        """The notes for an item's row. Also records what they mean for the whole plan."""
+        notes = [found.note]
+        if action.writes:
+            notes += [found.loss, found.warning, item.note]
+            self.destructive += bool(found.loss)
+            self._warn(item.plan_warning, found.plan_warning)
+        elif action is Action.NOT_COMPARED and found.replaceable:
+            notes.append(_OVERWRITE_ALONE)
+            if len(self.replaceable) < _KEPT:
+                self.replaceable.append(self._destination.path(item.name))
+        elif action is Action.LEFT_OUT:
+            notes.append(item.withheld)
+            self._withheld = self._withheld or f"{self._destination.path(item.name)}: {item.withheld}"
+        return notes
 
     @property
     def _done(self) -> str:

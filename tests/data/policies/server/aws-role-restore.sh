@@ -7,6 +7,9 @@
 # - The permission to read is for the safety backup, and to compare the server with the backup
 #   afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody
 #   permanently: anyone who can restore can replace every policy of the server.
+# - secrets restore needs other permissions, which its --help lists. To restore an auth method with
+#   its restrictions, they include identity/entity-alias, identity/group-alias,
+#   identity/mfa/login-enforcement and sys/quotas.
 # - The document names no role for restores, so name this login in the OpenBaoRestore, or log in and
 #   give the token to restore --token-file. restore --kubernetes needs a role: set
 #   spec.restore.jwtAuthRole, and print this again.

@@ -106,6 +106,10 @@ class Session:
             keys |= dict.fromkeys(page)
             query = f"?list=true&after={quote(page[-1], safe='')}"
 
+    def list_details(self, path: str) -> Mapping[str, dict[str, Any]]:
+        """Key -> what a list without pages says about it. Raises SecretNotWrittenError."""
+        return dict((self._get("list", path, "?list=true") or {}).get("key_info") or {})
+
     def post(
         self,
         path: str,

@@ -64,6 +64,14 @@ The token needs these permissions; list only with --recursive:
                  sys/auth/METHOD        update, sudo; .../tune: also read
                  sys/namespaces/NAME    read, update
                  MOUNT/config           create, read, update
+                 sys/quotas/rate-limit/NAME: read, update, if it had any
+  an auth method with a new accessor, if it had identities or login MFA:
+                 identity/entity-alias/id, group-alias/id: list
+                 identity/entity-alias, group-alias: update
+                 identity/mfa/login-enforcement/*: read, update, list
+                 identity/entity/id/*, group/id/*, sys/policies/acl/*:
+                                        read, optional: or as in the backup
+                 auth/METHOD/config, sys/auth: read
   all            sys/capabilities-self  update, as in the default policy
 With a document, --to and --token-file are required: your shell may be for
 another cluster.
@@ -88,6 +96,11 @@ another cluster.
     "--into", metavar="PATH", default="", help="Write to this path. A leading / starts at the root namespace."
 )
 @click.option("--enable", is_flag=True, help="Enable a missing engine, auth method or namespace again.")
+@click.option(
+    "--allow-lost-restrictions",
+    is_flag=True,
+    help="Write roles even if logins lose a restriction, such as MFA. The plan says who gets in.",
+)
 @click.option("--dry-run", is_flag=True, help="Show what would be written, and stop.")
 @server_binary_option
 @server_options("--to")
@@ -104,6 +117,7 @@ def restore_command(  # noqa: PLR0913 - its options
     overwrite: bool,
     into: str,
     enable: bool,
+    allow_lost_restrictions: bool,
     server_binary: Path | None,
     server: ServerOptions,
     **flags: Any,
@@ -124,7 +138,9 @@ def restore_command(  # noqa: PLR0913 - its options
     if opening.backups.config is not None:
         _refuse_shell(server, namespace)
     access = select_login(require_connection(server, os.environ), server, os.environ, Path.home())
-    request = ItemRequest(path, recursive, overwrite, into, version or 0, namespace, enable)
+    request = ItemRequest(
+        path, recursive, overwrite, into, version or 0, namespace, enable, allow_lost_restrictions
+    )
     with closing(ItemRestore(request, access)) as items, opening.open(what) as opened:
         warn = warner(opened)
         warn(f"the leader is {items.address}")

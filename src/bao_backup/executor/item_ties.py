@@ -1,0 +1,231 @@
+"""For `secrets restore`: what must come back with a mount that has a new accessor, though it is not in it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.recovery.identities import (
+    IDENTITY,
+    Binder,
+    ServerDirectory,
+    alias_item,
+    find_live_mount,
+    mfa_item,
+)
+from bao_backup.adapters.openbao.recovery.kinds.settings import setting_of
+from bao_backup.adapters.openbao.recovery.quotas import QuotaFolder
+from bao_backup.adapters.openbao.recovery.roles import find_method
+from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.core.barrier.kv import read_data
+from bao_backup.core.barrier.mounts import Mount, MountCollector
+from bao_backup.core.errors.base import printable
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.recovery.bindings import Method, describe, plan_bindings
+from bao_backup.core.recovery.identities import MfaRule
+from bao_backup.core.recovery.item import Item, Stage
+from bao_backup.core.recovery.mounts import lockout_item, mount_call
+from bao_backup.core.recovery.plan import Presence
+from bao_backup.core.recovery.quotas import QUOTAS, Quota
+from bao_backup.core.recovery.roles import (
+    APPROLE,
+    CERT,
+    ROLE_FOLDERS,
+    ROLE_ID,
+    kind_of,
+    place_of_roles,
+    select_role,
+)
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.item_branches import Backup, Branch, OpenEngine, Selection
+from bao_backup.flows.recovery.ties import Ties, read_quotas, read_ties
+from bao_backup.ports.recovery import Destination
+
+_WITHHELD = (
+    "logins would lose restrictions, as the warnings say; "
+    "fix that, or accept it with --allow-lost-restrictions"
+)
+#: Paths that the warning about templates names.
+_MAX_TEMPLATES = 20
+
+
+class TieOptions(NamedTuple):
+    """The options of `secrets restore` that bear on ties."""
+
+    enable: bool
+    overwrite: bool
+    allow_lost_restrictions: bool
+
+
+class TiePlanner:
+    """Gathers the aliases, MFA rules and quotas for the mounts of one request.
+
+    Attributes:
+        folders: the destinations of its items, by the beginnings of their whole paths.
+        restores_policies: whether the request also restores the policies of its namespaces.
+    """
+
+    def __init__(
+        self, session: Session, backup: Backup, mounts: Callable[[], MountCollector], options: TieOptions
+    ) -> None:
+        self._session, self._backup, self._mounts, self._options = session, backup, mounts, options
+        self._items: list[Item] = []
+        #: One rule may be for several methods: its namespace and the rule -> those methods.
+        self._mfa_rules: dict[tuple[str, MfaRule], list[Method]] = {}
+        self.folders: dict[str, Destination] = {}
+        self.restores_policies = False
+
+    def items(self) -> Iterator[Item]:
+        """All that was added, named by whole paths."""
+        yield from self._items
+        for (namespace, rule), methods in self._mfa_rules.items():
+            yield replace(mfa_item(namespace, methods, rule), blocks=False)
+
+    def add_engine(self, mount: Mount) -> None:
+        """Add the quotas of an engine, if it is not the one that the backup has."""
+        if find_live_mount(self._session, mount.namespace, mount.full_path).accessor != mount.accessor:
+            self.add_quotas(mount.full_path, needs=(mount_call(mount),))
+
+    def add_quotas(self, scope: str, needs: tuple[str, ...] = ()) -> None:
+        """Add the quotas on a mount or a namespace, or warn of those that do not come back."""
+        folder = QuotaFolder(self._session)
+        for item in (quota.item for quota in self._quotas if quota.scope == scope):
+            why = folder.why_not_restorable(item)
+            if self._options.enable and not why:
+                self.folders[QUOTAS] = folder
+                self._items.append(replace(item, needs=needs))
+            elif why or (self._session.read(item.name) or {}).get("path") != item.data["path"]:
+                why = why or "--enable restores it at the backup's path"
+                self._warn(f"{item.note} ({item.name}) is not restored: {why}")
+
+    def add_method(self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None) -> list[Item]:
+        """Add what names the old accessor of an auth method. Returns its `roles`, which then depend on that.
+
+        `target`: where the roles go, if not to the backup's path.
+        """
+        target = target or mount
+        live = find_live_mount(self._session, target.namespace, target.full_path)
+        if live.accessor == mount.accessor:
+            return [*roles]
+        granting = [role.data for role in roles if role.stage == Stage.ITEM]
+        method = Method(
+            target.full_path,
+            live.type or mount.type,
+            mount.accessor,
+            live.accessor,
+            local=live.local,
+            mismatch=self._mismatch(OpenEngine(self._backup, mount), target),
+            policies={"default"}.union(*(role.get("token_policies") or () for role in granting)),
+            role_ids={role.get(ROLE_ID, "") for role in granting} if mount.type == APPROLE else None,
+        )
+        withheld, needs = self._bind(mount, target.namespace, method)
+        self._warn_of_leftovers(mount, method)
+        self.add_quotas(mount.full_path, needs=(mount_call(mount),))
+        if self._options.allow_lost_restrictions:
+            return [*roles]
+        return [
+            replace(role, withheld=withheld, needs=(*role.needs, *needs))
+            if role.stage == Stage.ITEM
+            else role
+            for role in roles
+        ]
+
+    def guard_roles(self, mount: Mount, selection: Selection, branch: Branch) -> Branch:
+        """As `add_method`, for the branch of the method's roles."""
+        target = mount
+        if selection.into:
+            role = select_role(mount, selection.name, recursive=selection.recursive)
+            place = place_of_roles(mount, role, selection.into, selection.namespace)
+            path = find_method(self._session, place, kind_of(mount.type)).path
+            target = replace(mount, namespace=place.namespace, path=path.removeprefix(place.namespace))
+        return Branch(self.add_method(mount, [*branch.items], target), branch.destination)
+
+    @cached_property
+    def _ties(self) -> Ties:
+        return read_ties(self._backup.source, self._backup.unsealed.keyrings, self._mounts())
+
+    @cached_property
+    def _quotas(self) -> list[Quota]:
+        return read_quotas(self._backup.source, self._backup.unsealed.keyrings)
+
+    def _bind(self, mount: Mount, namespace: str, method: Method) -> tuple[str, list[str]]:
+        """Add the bindings. Returns why no role is written, or "", and the paths that roles need."""
+        stored, restores = (
+            self._ties.identities[mount.namespace],
+            self.restores_policies and self._options.overwrite,
+        )
+        survey = ServerDirectory(self._session, namespace, stored, restores=restores).survey()
+        bindings = plan_bindings(method, stored, survey)
+        for warning in describe(method, bindings, survey):
+            self._warn(warning)
+        if bindings.aliases or bindings.mfa_rules:
+            self.folders.setdefault(namespace + IDENTITY, Binder(self._session, namespace))
+        # An alias gives its entity's policies to whoever the configuration trusts, so that comes first.
+        needs, blocks = (mount_call(mount), f"{method.path}config"), not self._options.allow_lost_restrictions
+        self._items += (
+            replace(alias_item(namespace, method, alias), needs=needs, guards=method.path, blocks=blocks)
+            for alias in bindings.aliases
+        )
+        for rule in bindings.mfa_rules:
+            self._mfa_rules.setdefault((namespace, rule), []).append(method)
+        rules = [mfa_item(namespace, [method], rule).name for rule in bindings.mfa_rules]
+        return _WITHHELD if bindings.losses else "", rules
+
+    def _mismatch(self, stored: OpenEngine, target: Mount) -> str:
+        """Why the server's method may trust others than the backup's did, even after this restore."""
+        if self._session.is_absent(target.full_path):
+            return ""
+        try:
+            return self._other_configuration(stored, target) or self._other_certificates(stored, target)
+        except SecretNotWrittenError as error:
+            return f"its configuration cannot be compared: {error.why}"
+
+    def _other_configuration(self, stored: OpenEngine, target: Mount) -> str:
+        enable, setting = self._options.enable, setting_of(self._session, target)
+        if setting is None:
+            if target.type in ROLE_FOLDERS or not any(name.startswith("config") for name in stored.names()):
+                return ""
+            unconfigured = enable and self._session.read(f"{target.full_path}config") is None
+            return "" if unconfigured else f"the configuration of a {target.type} method cannot be compared"
+        for item in setting.load(stored, None):
+            if item.absent:
+                return f"its configuration cannot be compared: {item.absent}"
+            found = setting.look(item)
+            if found.presence is Presence.MISSING and not enable:
+                return "the method lacks the backup's configuration, which --enable restores"
+            if found.presence is Presence.DIFFERENT and not (enable and self._options.overwrite):
+                return f"the method has another configuration ({found.note})"
+        return ""
+
+    def _other_certificates(self, stored: OpenEngine, target: Mount) -> str:
+        """A certificate method has its trust in its roles, and any of its CAs can issue any name."""
+        if target.type != CERT:
+            return ""
+        trusted = {
+            (read_data(text) or {}).get("Certificate", "").strip() for _, text in stored.records("cert/")
+        }
+        folder = target.full_path + ROLE_FOLDERS[CERT]
+        for name in self._session.list(folder):
+            if (self._session.read(folder + name) or {}).get("certificate", "").strip() not in trusted:
+                return f"the method trusts a certificate that the backup's did not ({folder}{name})"
+        return ""
+
+    def _warn_of_leftovers(self, mount: Mount, method: Method) -> None:
+        old, new = method.old_accessor, method.accessor or "the new one, which bao auth list shows"
+        if paths := self._ties.templates.get(old):
+            more = f" and {len(paths) - _MAX_TEMPLATES:,} more" if len(paths) > _MAX_TEMPLATES else ""
+            self._warn(
+                f"the backup has templates with the old accessor of {method.path} in "
+                f"{', '.join(paths[:_MAX_TEMPLATES])}{more}: they find nothing for new users, and old "
+                f"metadata for the others, until you replace {old} with {new}"
+            )
+        if not self._options.enable and lockout_item(mount, self._mounts().settings_of(mount)):
+            self._warn(f"the user lockout of {mount.full_path} was tuned, which only --enable restores")
+        if count := self._ties.locked_users[old]:
+            self._warn(f"{method.path}: the lockout of {count_in_words(count, 'user')} does not come back")
+
+    def _warn(self, text: str) -> None:
+        self._backup.warn(f"warning: {printable(text)}")
