@@ -505,7 +505,7 @@ def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):
 
     for _ in range(2):
         done = restore(other, *WHOLE, "--enable")
-        assert done.code != 0
+        assert done.code == 1
         assert words in done.err
         assert all(f"does not know {field}" in done.out + done.err for field in (*role, *crl))
         assert other.read("ca/roles/limited") is None

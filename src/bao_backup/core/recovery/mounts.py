@@ -66,7 +66,7 @@ def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
     parent, slash, name = path[:-1].rpartition("/")
     note = (
         "creates the namespace; its tokens, token roles, leases, entities, groups, MFA rules "
-        "and password policies do not come back"
+        "and password policies that no database uses do not come back"
     )
     body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)

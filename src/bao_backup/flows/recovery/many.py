@@ -268,10 +268,11 @@ class ManyRestore:
             path = self._destination.path(item.name)
             if not in_part:
                 self._failures.add(item, path)
-            self._context.reporter.report(f"warning: {printable(path)} is not restored: {refusal}")
+            outcome = "is restored only in part" if in_part else "is not restored"
+            self._context.reporter.report(f"warning: {printable(path)} {outcome}: {refusal}")
             self._refusals += 1
             if self._refusals <= _KEPT:
-                self.refused.append(_unwritten(found, path, refusal))
+                self.refused.append(_unwritten(found, path, str(refusal)))
         else:
             self.written += 1
         if not refusal or in_part or refusal.startswith(CONFLICT):
