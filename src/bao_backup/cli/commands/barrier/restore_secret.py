@@ -59,6 +59,7 @@ The token needs these permissions; list only with --recursive:
                  ENGINE/issuers/import/cert, keys/import, revoke: update
   database       ENGINE/config/*, roles/*, static-roles/*:
                                         create, read, update, list
+                 sys/policies/password/NAME: read, update, if they use one
   --enable       sys/mounts, sys/auth   read, also for a namespace
                  sys/mounts/ENGINE      update
                  sys/auth/METHOD        update, sudo; .../tune: also read
@@ -90,7 +91,9 @@ another cluster.
     "--recursive", "-r", is_flag=True, help="Restore all that is missing in the folder or engine PATH."
 )
 @click.option(
-    "--overwrite", is_flag=True, help="Also restore changed secrets of a folder, and changed metadata."
+    "--overwrite",
+    is_flag=True,
+    help="Also restore changed items of a folder, changed metadata, and a named item that is not compared.",
 )
 @click.option(
     "--into", metavar="PATH", default="", help="Write to this path. A leading / starts at the root namespace."
