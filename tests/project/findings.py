@@ -12,7 +12,8 @@ _TABLE = re.compile(r"^\| code \| severity .*\n(?:\|.*\n)+", re.MULTILINE)
 _ROW = re.compile(r"^\| `(\w+)` \| [^|]* \| ([^|]+) \|", re.MULTILINE)
 #: Commands, options and fields, which the page sets as code.
 _LITERAL = re.compile(
-    r"bao-backup (?:notify test|[a-z]+)(?: --[a-z-]+)*|--[a-z-]+|spec(?:\.\w+)+|\b[a-z]+(?:[A-Z][a-z]+)+\b"
+    r"bao-backup (?:notify test|prove latest|[a-z]+)(?: --[a-z-]+| -)*"
+    r"|--[a-z-]+|spec(?:\.\w+)+|\b[a-z]+(?:[A-Z][a-z]+)+\b"
 )
 
 

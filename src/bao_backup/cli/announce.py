@@ -94,6 +94,7 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
     import socket
 
     from bao_backup.adapters.system import SystemClock
+    from bao_backup.cli.remedies import RemedyCompleter
     from bao_backup.flows.notify.one_run import RunNotifications
 
     def warn(error: BaoBackupError) -> None:
@@ -121,7 +122,7 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
         if _RESULT in meta:
             run_report = _report_of(name, options, meta[_RESULT], *meta.get(_TARGETS, (None, None)))
             cluster, chosen = _cluster_of(name, source, meta[_RESULT])
-            notifications.end(run_report, cluster, chosen)
+            notifications.end(run_report, cluster, chosen, RemedyCompleter.of_command(source.config))
             if name == "backup":
                 others = _related_jobs(source, run_report.covered or ())
                 notifications.end_for_others(

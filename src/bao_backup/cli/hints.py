@@ -53,9 +53,13 @@ class _Mention(NamedTuple):
 class HintCompleter:
     """Adds the options of one command line to the commands in a text, so that they work when pasted."""
 
-    def __init__(self, program: click.Group, arguments: Sequence[str]) -> None:
+    def __init__(
+        self, program: click.Group, arguments: Sequence[str], selection: CommandLine | None = None
+    ) -> None:
         self._program = program
         self._arguments = arguments
+        #: For findings: the options to add, in place of those in `arguments`.
+        self._selection = selection
 
     def __call__(self, text: str) -> str:
         """The text with complete commands. A command that names its own location stays as it is."""
@@ -92,12 +96,15 @@ class HintCompleter:
         return _Mention(path, command, parameters, arguments, end)
 
     def _options_for(self, mention: _Mention, text: str) -> list[str]:
+        if self._selection is not None and mention.path[0] in {"init", "notify"}:
+            return _options_for_manager(mention, self._selection)
         path, command = find_command(self._program, self._arguments)
-        if not path or path[0] in _WITHOUT_SELECTION or mention.parameters & _LOCATIONS:
+        selects = self._selection is not None or (path and path[0] not in _WITHOUT_SELECTION)
+        # As after a mistyped option.
+        is_about_usage = f"{PROGRAM} {' '.join(mention.path)} --help" in text
+        if not selects or is_about_usage or mention.parameters & _LOCATIONS:
             return []
-        if f"{PROGRAM} {' '.join(mention.path)} --help" in text:
-            return []  # the text is about how the command is used, as after a mistyped option
-        ran = CommandLine.parse(self._arguments[len(path) :], command)
+        ran = self._selection or CommandLine.parse(self._arguments[len(path) :], command)
         if mention.path == path and text.startswith(" again", mention.end):
             return ran.words
         if mention.path[0] in {"init", "restore"}:
@@ -108,6 +115,16 @@ class HintCompleter:
         if "config" in accepted and _needs_document(ran, carried):
             return [*arguments, "--config", "FILE", *ran.options(carried & _SELECTION)]
         return [*arguments, *ran.options(carried)]
+
+
+def _options_for_manager(mention: _Mention, selection: CommandLine) -> list[str]:
+    """The options with which `notify test` tries a manager's receivers, or `init` writes where it reads."""
+    if mention.path != ("init",):
+        return selection.options({"config", "secrets", "notify_file"})
+    config = "".join(selection.options({"config"})[-1:])
+    if not config:
+        return []
+    return ["--file", config if config.endswith((".yaml", ".yml", ".json")) else f"{config}/clusters.yaml"]
 
 
 def _missing_arguments(mention: _Mention, command: click.Command, ran: CommandLine) -> list[str]:

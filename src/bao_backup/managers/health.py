@@ -14,7 +14,14 @@ from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.finding import Code, Finding, worst_first
+from bao_backup.core.health.finding import (
+    Code,
+    CompleteCommands,
+    Finding,
+    as_written,
+    with_commands,
+    worst_first,
+)
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.ports import Clock
@@ -80,12 +87,14 @@ class HealthBoard:
 
     Attributes:
         source: the clusters. None while this manager does not lead.
+        complete: completes the commands in findings. Set it before the manager runs.
         deliveries: the last notifications.
         told_once: gives `Fleet.told_once` for a time, while this manager leads.
     """
 
     def __init__(self, clock: Clock) -> None:
         self.source: ClusterSource | None = None
+        self.complete: CompleteCommands = as_written
         self.deliveries: tuple[Delivery, ...] = ()
         self.told_once: Callable[[datetime], Iterable[tuple[str, Finding]]] = lambda _: ()
         self._clock = clock
@@ -103,7 +112,10 @@ class HealthBoard:
         """
         began = {(each.code, each.subject): each.since for each in self._reported.get(reporter, ())}
         self._reported[reporter] = tuple(
-            replace(each, since=began.get((each.code, each.subject), each.since)) for each in findings
+            with_commands(
+                replace(each, since=began.get((each.code, each.subject), each.since)), "", self.complete
+            )
+            for each in findings
         )
 
     def own_findings(self) -> tuple[Finding, ...]:
@@ -127,7 +139,8 @@ class HealthBoard:
             else:
                 self._assessed, self._unread_since, self._unread = {}, None, ()
             clusters = sorted((each.health for each in self._assessed.values()), key=lambda each: each[:2])
-        once = tuple(self.told_once(now)) if leads else ()
+        told = self.told_once(now) if leads else ()
+        once = tuple((place, with_commands(finding, place, self.complete)) for place, finding in told)
         return Fleet(now, tuple(clusters), self.own_findings(), leads, self.deliveries, once)
 
     def _assess_all(self, source: ClusterSource, now: datetime) -> bool:
@@ -167,12 +180,13 @@ class HealthBoard:
         since = before.known_since if before and before.generation == known.generation else now
         document = known.read_document()
         result = assess(document, known.status, now, problems=known.problems, known_since=since)
+        place = f"{known.namespace}/{known.name}"
         health = ClusterHealth(
             known.namespace,
             known.name,
             uid,
             known.status,
-            result.findings,
+            tuple(with_commands(finding, place, self.complete) for finding in result.findings),
             result.deadline,
             known.read_document,
             document.spec.backup.notify if document and document.spec.backup else (),

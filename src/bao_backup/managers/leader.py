@@ -21,6 +21,7 @@ from bao_backup.adapters.kubernetes.runtime.stuck_jobs import RunWatch
 from bao_backup.adapters.kubernetes.runtime.watch import Watches
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError
+from bao_backup.core.health.finding import CompleteCommands, as_written
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
@@ -68,6 +69,7 @@ class OperatorLeader:
         log: gets events and errors.
         most_runs: the limit on runs at once. 0: no limit.
         check_data_every: how often to check whether the API server's data were restored, in seconds.
+        complete: completes the commands in the condition `Ready`.
     """
 
     def __init__(
@@ -80,6 +82,7 @@ class OperatorLeader:
         log: LineLog,
         most_runs: int,
         check_data_every: float = CHECK_DATA_EVERY,
+        complete: CompleteCommands = as_written,
     ) -> None:
         self._api = api
         self._namespaces = tuple(namespaces)
@@ -96,6 +99,7 @@ class OperatorLeader:
             changed=self._cluster_changed,
             gone=self._cluster_gone,
             most_runs=most_runs,
+            complete=complete,
         )
         self._staleness = StalenessCheck(api, self._runtime.cache, clock, partial(self._log_error, ""))
         self.source = KubernetesClusters(self._runtime, self._staleness, clock)

@@ -208,6 +208,7 @@ class KubernetesManager:
             clock=self._clock,
             log=self._log,
             most_runs=self._most_runs,
+            complete=self.health.complete,
         )
         try:
             async with asyncio.TaskGroup() as tasks:

@@ -71,6 +71,7 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
     assert (result["shrunk"], cause in result["warnings"][0]) == (name, True)
     (finding,) = command("health", "--output", "json").json["clusters"][0]["findings"]
     assert (finding["code"], cause in finding["message"]) == ("InventoryDropped", True)
+    assert finding["remedy"].startswith("do not undo the restore")
     assert cause in command("list").err
     assert cause in " ".join(command("show", name).out.split())
 

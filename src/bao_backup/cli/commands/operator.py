@@ -137,6 +137,7 @@ def operator_command(
     operating = load("bao_backup.managers.operator")
     from bao_backup.adapters.kubernetes.api.connection import connect, own_namespace
     from bao_backup.adapters.kubernetes.runtime.ledger import LedgerConfigMap
+    from bao_backup.cli.remedies import RemedyCompleter
     from bao_backup.managers.notifications import Notifications
     from bao_backup.managers.page import RememberingLog, StatusPage
 
@@ -156,6 +157,7 @@ def operator_command(
             log=log,
             most_runs=max_runs,
         )
+        manager.health.complete = RemedyCompleter.of_manager({"--kubernetes": ""})
         status_page = None
         if isinstance(log, RememberingLog):
             status_page = StatusPage(manager.health.fleet, log.events, ["--kubernetes"], any_host=bool(page))

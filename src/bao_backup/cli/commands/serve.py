@@ -11,12 +11,13 @@ from pathlib import Path
 import click
 
 from bao_backup.adapters.local.database import DATABASE
+from bao_backup.adapters.local.published import publish_options
 from bao_backup.adapters.notify.ledger_file import LedgerFile
+from bao_backup.cli.remedies import RemedyCompleter, path_options
 from bao_backup.cli.selection.cluster import secrets_beside, secrets_option
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.waiting import Seconds
-from bao_backup.file_names import absolute_name, shown_name
 from bao_backup.managers.embedded import LocalManager, figures_of
 from bao_backup.managers.folders import check_folders
 from bao_backup.managers.http import is_loopback, serving_web
@@ -103,14 +104,15 @@ def serve_command(  # noqa: PLR0913 - one for each option
         grace=grace,
         most_runs=max_runs,
     )
+    paths = path_options({"--config": config, "--secrets": secrets, "--state": state})
+    selection = paths | path_options({"--notify-file": notify.file})
+    manager.health.complete = RemedyCompleter.of_manager(selection)
+    publish_options(state, selection)
     status_page = None
     if is_loopback(listen) if page is None else page:
         from bao_backup.managers.page import StatusPage, stored_events
 
-        paths = {"--config": config, "--secrets": secrets, "--state": state}
-        options = [
-            word for name, path in paths.items() if path for word in (name, shown_name(absolute_name(path)))
-        ]
+        options = [word for option in paths.items() for word in option]
         events = partial(stored_events, state / DATABASE)
         status_page = StatusPage(manager.health.fleet, events, options, any_host=bool(page))
     notifications = Notifications(

@@ -24,6 +24,10 @@ _OF_DRILLS = {
     r"--unseal-keys, or the option of the backup's seal": "spec.backup.restoreTest.unseal",
     r"(?<=; )--verbose prints": "bao-backup drill --verbose prints",
 }
+#: A manager's run knows one target, and not its name. The finding has the remedy that fits that target.
+_OF_DAMAGE = {
+    r"; repair it with bao-backup copy from a secondary target, or else run bao-backup discard [\w.-]+": ""
+}
 
 
 def substitute(message: str, replacements: Mapping[str, str]) -> str:
@@ -40,4 +44,4 @@ def without_options(message: str) -> str:
 
 def for_cluster_document(message: str) -> str:
     """The message for somebody whose OpenBaoCluster made a manager start the run."""
-    return substitute(without_options(message), _OF_DRILLS)
+    return substitute(without_options(message), _OF_DRILLS | _OF_DAMAGE)

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import Problem
@@ -15,6 +17,24 @@ from bao_backup.core.health.finding import Code, Finding, found, worst_first
 from bao_backup.core.health.objectives import Subject, judge_objectives
 from bao_backup.core.health.upkeep import upkeep_findings
 from bao_backup.core.reconcile.backup.preflight import describe_problems
+
+_TRIGGER = "bao-backup trigger"
+#: These end with a backup, or with the work that a manual backup repeats. The next slot may be far away.
+ENDED_BY_RUN = frozenset(
+    {
+        Code.BACKUP_FAILING,
+        Code.CREDENTIAL_EXPIRING,
+        Code.CLUSTER_FORKED,
+        Code.INVENTORY_DROPPED,
+        Code.KEYS_NOT_PROVEN,
+        Code.PRIMARY_TARGET_FAILING,
+        Code.CHECK_FAILED,
+        Code.SCRUB_FAILED,
+        Code.DRILL_FAILED,
+        Code.COPY_FAILED,
+        Code.PRUNE_FAILED,
+    }
+)
 
 
 class Assessment(NamedTuple):
@@ -67,7 +87,15 @@ def assess(
     # Of two findings about one subject, the later one replaces the earlier one.
     due = {(each.code, each.subject): each for each in timed if each.since <= now}
     moments += (each.since for each in timed if each.since > now)
-    return Assessment(worst_first((*present, *due.values())), min(moments, default=None), deadline)
+    findings = map(_with_last_step, (*present, *due.values()))
+    return Assessment(worst_first(findings), min(moments, default=None), deadline)
+
+
+def _with_last_step(finding: Finding) -> Finding:
+    """Add to the remedy how to make the manager look again."""
+    if finding.code not in ENDED_BY_RUN or _TRIGGER in finding.remedy:
+        return finding
+    return replace(finding, remedy=f"{finding.remedy}; then run {_TRIGGER}")
 
 
 def _document_findings(

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from enum import StrEnum
 from itertools import islice
 from typing import NamedTuple
 
-from bao_backup.core.catalog.continuity import FORK_ADVICE
+from msgspec.structs import replace
+
+from bao_backup.core.catalog.continuity import AFTER_RESTORE, FORK_ADVICE, advice_on_loss
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.health.remedies import backup_named_in, remedy_of, remedy_of_damage
+from bao_backup.core.health.remedies import RESTORED, backup_named_in, remedy_of, remedy_of_damage
 from bao_backup.core.values import Moment, Value
 
 _LONGEST_MESSAGE = 1000
@@ -108,12 +110,16 @@ CODES = {
         " if you meant it, this ends in a week",
     ),
     Code.CLUSTER_FORKED: CodeFacts(_WARNING, FORK_ADVICE),
-    Code.INVENTORY_DROPPED: CodeFacts(_WARNING, "see the loss with bao-backup diff; restore, or accept it"),
+    Code.INVENTORY_DROPPED: CodeFacts(
+        _WARNING, "see the loss with bao-backup diff; restore what is missing, then run bao-backup accept"
+    ),
     Code.ENCRYPTION_STOPPED: CodeFacts(
         _WARNING, "set encryption again; if you meant it, this ends in 30 days"
     ),
     Code.SUSPENDED: CodeFacts(_WARNING, "remove spec.backup.suspend or spec.paused to resume"),
-    Code.KEYS_NOT_PROVEN: CodeFacts(_WARNING, "run bao-backup prove on the newest backup"),
+    Code.KEYS_NOT_PROVEN: CodeFacts(
+        _WARNING, "with today's keys, run bao-backup prove latest --unseal-keys -"
+    ),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
     Code.RETENTION_FAILED: CodeFacts(_WARNING, "allow the runs to delete, or set spec.backup.prune"),
     Code.SCRUB_FAILED: CodeFacts(_EITHER, "run bao-backup scrub --verbose"),
@@ -140,6 +146,15 @@ TOLD_ONCE = frozenset({Code.RESTORE_FAILED, Code.RESTORE_UNFINISHED, Code.STALE_
 #: The findings of work that reads stored backups.
 _OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}
+
+
+#: Adds to the commands in a text the options that select a cluster, given as NAMESPACE/NAME, and its manager.
+CompleteCommands = Callable[[str, str], str]
+
+
+def as_written(text: str, _cluster: str) -> str:
+    """The `CompleteCommands` of a program without a command line."""
+    return text
 
 
 class Finding(Value, frozen=True, kw_only=True):
@@ -183,19 +198,35 @@ def found(
     Its texts become one printable line each.
     """
     facts = CODES[code]
-    lost = reason == ObjectNotFoundError.reason and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED}
-    usual = remedy_of_damage(message) if is_damage(code, reason) else remedy_of(reason)
-    if lost:
-        usual += "; copy a lost one back from a secondary target, or else remove it: bao-backup discard KEY"
+    if code is Code.INVENTORY_DROPPED and AFTER_RESTORE in message:
+        reason = RESTORED
     return Finding(
         code=code,
         severity=Severity.CRITICAL if critical else facts.severities[0],
         since=since.astimezone(UTC).replace(microsecond=0),
         message=one_line(message[:_LONGEST_MESSAGE]),
-        remedy=one_line(remedy) or usual or facts.remedy,
+        remedy=one_line(remedy) or _usual_remedy(code, reason, message, subject),
         subject=one_line(subject),
         reason=one_line(reason),
         causes=tuple(one_line(each[-_LONGEST_CAUSE:]) for each in islice(causes, _MOST_CAUSES)),
+    )
+
+
+def _usual_remedy(code: Code, reason: str, message: str, subject: str) -> str:
+    if needs_repair(code, reason):
+        # A copy finds damage in its source, and its subject is the destination.
+        return remedy_of_damage(message, "" if code is Code.COPY_FAILED else subject)
+    if code is Code.INVENTORY_DROPPED:
+        return advice_on_loss(message)
+    if code is Code.CLUSTER_FORKED:
+        return f"{FORK_ADVICE} {backup_named_in(message)}"
+    return remedy_of(reason) or CODES[code].remedy
+
+
+def with_commands(finding: Finding, cluster: str, complete: CompleteCommands) -> Finding:
+    """The finding with commands that work when pasted. `cluster` is NAMESPACE/NAME, or empty."""
+    return replace(
+        finding, message=complete(finding.message, cluster), remedy=complete(finding.remedy, cluster)
     )
 
 
@@ -236,6 +267,12 @@ def _damaged_backups(message: str) -> Iterator[str]:
 def is_damage(code: str, reason: str) -> bool:
     """Whether such a finding is about a stored backup that is bad."""
     return code in _OF_READING and reason in DAMAGE
+
+
+def needs_repair(code: str, reason: str) -> bool:
+    """Whether such a finding is about a stored backup that is bad, or of which only the receipt is left."""
+    lost = reason == ObjectNotFoundError.reason and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED}
+    return lost or is_damage(code, reason)
 
 
 def worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:

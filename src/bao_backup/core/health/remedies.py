@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import re
+from collections.abc import Sequence
 
-from bao_backup.core.catalog.names import parse_key
+from bao_backup.core.catalog.names import backups_named_in, parse_key
+from bao_backup.core.documents.secondary import PRIMARY
 
 # Each module adds its types to the tree of errors, in which a reason is looked up.
 from bao_backup.core.errors import configuration, drill, keys, kubernetes, server, storage  # noqa: F401
@@ -31,7 +32,10 @@ _REMEDIES = {
     "ScheduleChanged": "run bao-backup trigger, or wait for the next slot",
     "NoResult": "read the run's log: it was killed, or its machine went down",
 }
+#: The reason of a loss that a restore accounts for.
+RESTORED = "AfterRestore"
 _CAUSES = {
+    RESTORED: "the likely cause is a restore",
     "NoLeader": "the server is sealed, down or without a leader",
     "ServerUntrusted": "the server's certificate does not verify",
     "TokenUnknown": "the server does not accept the token",
@@ -72,23 +76,32 @@ def remedy_of(reason: str) -> str:
     return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else of_job)
 
 
-def remedy_of_damaged_copy(message: str, target: str) -> str:
-    """What to do about the bad or missing backup in a secondary target that the message names."""
-    return (
-        f"with the cluster's document, repair it: bao-backup copy --into {target}; if that leaves it out, "
-        f"remove it: bao-backup discard {backup_named_in(message)} --target-name {target}"
-    )
+def remedy_of_damage(message: str, target: str = "", others: Sequence[str] | None = None) -> str:
+    """What to do about the bad or missing backup that the message names.
 
-
-def remedy_of_damage(message: str) -> str:
-    """What to do about the bad or missing backup that the message names."""
-    return (
-        "take a new backup; repair this one with bao-backup copy from a secondary target, "
-        f"or else remove it: bao-backup discard {backup_named_in(message)}"
-    )
+    Args:
+        message: the finding's.
+        target: the secondary target that it lies in. Empty: the primary one, or the only one.
+        others: the secondary targets that may have a copy. None: unknown.
+    """
+    name = backup_named_in(message)
+    discard = f"remove it: bao-backup discard {name}"
+    if target:
+        repair = f"repair it in the target {target}: bao-backup copy --into {target}"
+        return f"{repair}; if that leaves it out, {discard} --target-name {target}"
+    if others is None:
+        repair = f"if another target has a copy, bao-backup verify {name} says how to repair it"
+        return f"{repair}; otherwise {discard}"
+    if not others:
+        return f"no other target has a copy, so {discard}"
+    # One slot only: `latest` trusts all that a copy brings into the primary target.
+    parsed = parse_key(name, "")
+    slot = f"{parsed.taken:%Y-%m-%dT%H:%M:%SZ}" if parsed else "TIME"
+    copy = f"bao-backup copy --target-name {others[0]} --into {PRIMARY} --since {slot} --until {slot}"
+    also = f", or likewise from {' or '.join(others[1:])}" if others[1:] else ""
+    return f"repair it in the primary target: {copy}{also}; if no copy is good, {discard}"
 
 
 def backup_named_in(message: str) -> str:
     """The name of the first backup in the message, or else "KEY"."""
-    named = (word for word in re.split(r"[\s:;,]+", message) if parse_key(word, word.rpartition("/")[0]))
-    return next(named, "KEY").rpartition("/")[2]
+    return next(iter(backups_named_in(message)), "KEY")

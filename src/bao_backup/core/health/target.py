@@ -25,7 +25,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.copies import CopyRules, OverdueCopy, copy_rules, overdue_copies
 from bao_backup.core.health.finding import Code, Finding, found, worst_first
 from bao_backup.core.health.objectives import Subject, judge_objectives
-from bao_backup.core.health.remedies import remedy_of_damage, remedy_of_damaged_copy
+from bao_backup.core.health.remedies import remedy_of_damage
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.text import count_in_words, duration_in_words, time_in_words
 
@@ -133,7 +133,7 @@ def findings_across(
         overdue = overdue_copies(originals, held.backups, rules, max_age, now) if rules else []
         if not any(each.code is Code.SCRUB_FAILED for each in others):
             others += _damage(held, overdue, rules, now)
-        findings += (each if name == PRIMARY else _in_secondary(name, each) for each in others)
+        findings += (_in_target(name, finding, spec) for finding in others)
         if overdue:
             findings.append(_lacks_copies(name, overdue))
         elif (
@@ -188,12 +188,13 @@ def _is_listed(backup: StoredBackup, targets: Sequence[SeenTarget]) -> bool:
     return any(plain_key(listed.key) == plain_key(backup.key) for held in targets for listed in held.backups)
 
 
-def _in_secondary(name: str, finding: Finding) -> Finding:
-    """Say which target a finding is about: the same backup may be whole in the primary one."""
-    finding = replace(finding, subject=name, message=f"in the target {name}, {finding.message}")
+def _in_target(name: str, finding: Finding, spec: BackupSpec | None) -> Finding:
+    """Say which of several targets a finding is about: the same backup may be whole in another one."""
+    subject, others = "" if name == PRIMARY else name, spec.target_names[1:] if spec else None
     if finding.remedy == remedy_of_damage(finding.message):
-        return replace(finding, remedy=remedy_of_damaged_copy(finding.message, name))
-    return finding
+        finding = replace(finding, remedy=remedy_of_damage(finding.message, subject, others))
+    where = f"in the target {name}, " if others else ""
+    return replace(finding, subject=subject, message=where + finding.message)
 
 
 def _max_age_of(spec: BackupSpec | None, newest: StoredBackup | None, now: datetime) -> timedelta:

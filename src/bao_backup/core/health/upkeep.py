@@ -6,12 +6,17 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.secondary import COPY
 from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.errors.terms import for_cluster_document
 from bao_backup.core.health.deadlines import UPKEEP_GRACE, upkeep_deadline
-from bao_backup.core.health.finding import Code, Finding, failure, found
+from bao_backup.core.health.finding import Code, Finding, failure, found, needs_repair
 from bao_backup.core.health.objectives import SUBJECT_OF_TASK, Objective, Subject
+from bao_backup.core.health.remedies import remedy_of_damage
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, kinds_of
 from bao_backup.core.text import time_in_words
 
@@ -35,9 +40,10 @@ def upkeep_findings(
         if spec is not None and condition and condition.status == "False" and condition.reason != "Overdue":
             code = Code(f"{kind.event}Failed")
             since = condition.last_transition_time
-            findings.failed.append(
-                failure(code, since, kind.words, condition.reason, condition.message, subject=kind.target)
+            failed = failure(
+                code, since, kind.words, condition.reason, condition.message, subject=kind.target
             )
+            findings.failed.append(replace(failed, remedy=_remedy(failed, kind, backup, status)))
         if not kind.target and (subject := SUBJECT_OF_TASK.get(kind.task)) and subject in objectives:
             findings.overdue.append(_overdue(kind, subject, objectives[subject], scheduled=spec is not None))
         elif spec is not None:
@@ -50,6 +56,19 @@ def upkeep_findings(
             expected = Objective(known.last_success_time, deadline)
             findings.overdue.append(_overdue(kind, kind.words, expected, scheduled=True))
     return findings
+
+
+def _remedy(failed: Finding, kind: Upkeep, backup: BackupSpec, status: BackupStatus) -> str:
+    """The remedy in the terms of the cluster's document, and for the targets that it has."""
+    if not needs_repair(failed.code, failed.reason):
+        return for_cluster_document(failed.remedy)
+    last = status.last_successful_backup
+    source = last.target if last and last.target != kind.target else ""
+    target = source if kind.task is Task.COPY else kind.target
+    # The copy that failed has left its own target without this backup.
+    lacking = (kind.target or COPY) if kind.task is Task.COPY else ""
+    others = [secondary.name for secondary in backup.secondaries if secondary.name != lacking]
+    return remedy_of_damage(failed.message, target, others)
 
 
 def _uncopied_backup_time(status: BackupStatus, copy: UpkeepStatus) -> datetime | None:

@@ -206,7 +206,7 @@ def _describe(notice: Notice, longest: int) -> Iterator[str]:
     elif notice.over:
         yield f"This trouble of {who} is over."
     else:
-        sentence = lead_sentence(notice.code, notice.reason, who)
+        sentence = lead_sentence(notice.code, notice.reason, who, notice.subject if notice.cluster else "")
         yield (
             sentence
             or f"{notice.cluster or who.capitalize()}: {_cut(notice.message, longest or _DETAILS[1])}"

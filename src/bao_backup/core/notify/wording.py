@@ -40,12 +40,27 @@ _SENTENCES: dict[str, str] = {
     Code.RECEIVER_FAILING: "Notifications may not arrive",
     Code.RECEIVER_UNKNOWN: "A document names a receiver that does not exist",
 }
+#: The subject of these is a secondary target, or empty.
+_OF_TARGETS = frozenset(
+    {
+        Code.BACKUPS_MISSING,
+        Code.CLUSTER_FORKED,
+        Code.INVENTORY_DROPPED,
+        Code.RETENTION_FAILED,
+        Code.VERIFY_FAILED,
+        Code.DRILL_FAILED,
+        *(Code(f"{work}{end}") for work in ("Copy", "Scrub", "Prune") for end in ("Failed", "Overdue")),
+    }
+)
 
 
-def lead_sentence(code: str, reason: str, cluster: str) -> str:
+def lead_sentence(code: str, reason: str, cluster: str, subject: str = "") -> str:
     """What is wrong and why, without keys, addresses and codes. Empty: the finding's own message will do."""
+    is_copy, where = code == Code.COPY_FAILED, ""
+    if subject and code in _OF_TARGETS:
+        where = f" to the target {subject}" if is_copy else f" in the target {subject}"
     if is_damage(code, reason):
-        return f"A stored backup of {cluster} is damaged."
+        return f"A stored backup of {cluster} is damaged{', and was not copied' * is_copy}{where}."
     if code not in _SENTENCES:
         return ""
-    return ": ".join(filter(None, (_SENTENCES[code].format(cluster), cause_of(reason)))) + "."
+    return ": ".join(filter(None, (_SENTENCES[code].format(cluster) + where, cause_of(reason)))) + "."

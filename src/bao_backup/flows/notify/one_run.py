@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.backups import loss_findings
-from bao_backup.core.health.finding import Code
+from bao_backup.core.health.finding import Code, CompleteCommands, as_written, with_commands
 from bao_backup.core.notify.ledger import (
     ENDINGS,
     Entry,
@@ -88,12 +88,15 @@ class RunNotifications:
     def _target_of(self, key: Key) -> str:
         return "" if key.subject in {self._job.name, self._job.subject} else key.subject
 
-    def end(self, run: RunReport, cluster: str, chosen: tuple[str, ...]) -> None:
+    def end(
+        self, run: RunReport, cluster: str, chosen: tuple[str, ...], complete: CompleteCommands = as_written
+    ) -> None:
         """Tell each failure, the end of earlier findings, and what an earlier run could not deliver."""
         subject = self._job.subject if cluster else self._job.name
         unnamed = "the target of the copies" if self._command == "copy" else "the primary target"
         raised = (*run_findings(run), *loss_findings(self._take_notes(run).holdings, unnamed))
-        findings = (replace(finding, subject=finding.subject or subject) for finding in raised)
+        completed = (with_commands(finding, cluster, complete) for finding in raised)
+        findings = (replace(finding, subject=finding.subject or subject) for finding in completed)
         current = {Key(cluster, finding.code, finding.subject): Open(finding, chosen) for finding in findings}
         if self._names:
             self._observe(run, cluster, current)

@@ -43,6 +43,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesTerminatingError,
 )
 from bao_backup.core.health.cluster import assess
+from bao_backup.core.health.finding import CompleteCommands, as_written, with_commands
 from bao_backup.core.health.ready import ready_condition
 from bao_backup.core.reconcile.backup.observed import (
     Blocked,
@@ -83,8 +84,10 @@ class KubernetesRuntime:
         changed: Callable[[str], None],
         gone: Callable[[str], None],
         most_runs: int = 0,
+        complete: CompleteCommands = as_written,
     ) -> None:
         self._api = api
+        self._complete = complete
         self._clock = clock
         self._options = options
         self._allowed = AllowedDocuments(options.allowlist)
@@ -282,7 +285,9 @@ class KubernetesRuntime:
         """The condition `Ready` for this status, and when it changes by time alone."""
         (document, problems), now = self.read_document(cached), self._clock.now()
         result = assess(document, status, now, problems=problems)
-        return ready_condition(result.findings, status, now), result.changes_at
+        place = f"{cached.namespace}/{cached.name}"
+        findings = [with_commands(finding, place, self._complete) for finding in result.findings]
+        return ready_condition(findings, status, now), result.changes_at
 
     # --- runs ----------------------------------------------------------------------------------
 

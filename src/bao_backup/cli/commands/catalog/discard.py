@@ -94,5 +94,5 @@ def discard_command(  # noqa: PLR0913 - one for each option
             by=current_user(),
             reason=one_line(reason),
         )
-    text = f"{gone}\ndiscarded ({trace.message}); its finding ends with the next scrub or drill that passes"
+    text = f"{gone}\ndiscarded ({trace.message}); its finding ends after the next backup or scrub"
     print_result(output, text, {"key": gone, "damage": trace.damage, "message": trace.message})

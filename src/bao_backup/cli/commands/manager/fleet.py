@@ -10,8 +10,9 @@ from pathlib import Path
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
 from bao_backup.adapters.local.exclusive import manager_runs
-from bao_backup.adapters.local.published import PublishedFindings
+from bao_backup.adapters.local.published import PublishedFindings, published_options
 from bao_backup.cli.commands.manager.state import open_state
+from bao_backup.cli.remedies import RemedyCompleter, path_options
 from bao_backup.cli.selection.manager import ManagerSelection, load
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.errors.configuration import DocumentError
@@ -49,6 +50,16 @@ def kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) 
         manager, lambda api: outside.read_fleet(api, namespaces, datetime.now(UTC), manager.helm_options)
     )
     return fleet
+
+
+def completer_for(state: Path, manager: ManagerSelection | None) -> RemedyCompleter:
+    """Completes the remedies of the manager that a command asks."""
+    if manager is None:
+        return RemedyCompleter.of_manager(published_options(state) | path_options({"--state": state}))
+    chosen = {"--kubeconfig": manager.kubeconfig, "--context": manager.context}
+    return RemedyCompleter.of_manager(
+        {"--kubernetes": ""} | {name: value for name, value in chosen.items() if value}
+    )
 
 
 def _health_of(row: ClusterRow, now: datetime) -> ClusterHealth:

@@ -17,9 +17,10 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.blocking import within
-from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
+from bao_backup.cli.commands.manager.fleet import completer_for, kubernetes_fleet, local_fleet
 from bao_backup.cli.commands.manager.health_targets import ask_targets, watched_clusters
 from bao_backup.cli.program import as_our_error
+from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.waiting import Seconds
@@ -160,6 +161,12 @@ def health_command(
         whom = "the manager" if _asks_manager(max_age, source) else "the target"
         hint = f"check that {whom} answers, or raise --timeout"
         raise DeadlineError(f"ask {whom}", f"no answer within {timeout:g} s", hint=hint) from error
+    asks_manager = _asks_manager(max_age, source)
+    complete = completer_for(state, manager) if asks_manager else RemedyCompleter.of_command(source.config)
+    clusters = [
+        replace(cluster, findings=complete.findings(cluster.findings, f"{cluster.namespace}/{cluster.name}"))
+        for cluster in clusters
+    ]
     named = [("", each) for each in of_manager]
     named += [(f"{each.namespace}/{each.name} ", finding) for each in clusters for finding in each.findings]
     verdict = _VERDICTS[worst_of(finding for _, finding in named)]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -13,9 +14,10 @@ from bao_backup.adapters.local.clusters import Clusters, ClusterState
 from bao_backup.adapters.local.database import Database
 from bao_backup.adapters.local.events import EventRow, Events
 from bao_backup.adapters.local.exclusive import manager_runs
-from bao_backup.cli.commands.manager.fleet import kubernetes_fleet, local_fleet
+from bao_backup.cli.commands.manager.fleet import completer_for, kubernetes_fleet, local_fleet
 from bao_backup.cli.commands.manager.state import open_state
 from bao_backup.cli.commands.manager.watch import keep_showing
+from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
@@ -32,6 +34,8 @@ from bao_backup.terminal.output import output_option, print_json, print_table, t
 
 #: How long finished restores are shown.
 LATELY = timedelta(days=7)
+#: For how many clusters the same remedy is printed, each time with that cluster's commands.
+MAX_REMEDY_LINES = 3
 
 
 EPILOG = """\b
@@ -123,7 +127,7 @@ def status_command(
             clusters, complaints = _seen_here(database, namespaces, events or 0), database.complaints()
         return _Report(clusters, local_fleet(state, namespaces), [], complaints, manager_runs(state))
 
-    show = _print_json if output == "json" else _print_tables
+    show = partial(_print_json if output == "json" else _print_tables, complete=completer_for(state, manager))
     if watch:
         redraw = output != "json" and terminal_width() is not None
         keep_showing(look, show, _substance, every=2.0 if manager is None else 5.0, redraw=redraw)
@@ -138,17 +142,17 @@ def _substance(report: _Report) -> object:
     return report.clusters, report.restores, told, report.fleet.unchecked
 
 
-def _print_json(report: _Report) -> None:
+def _print_json(report: _Report, complete: RemedyCompleter) -> None:
     on_kubernetes = {"restores": report.restores, "notChecked": report.unchecked()}
     about = on_kubernetes if report.running is None else {"managerRuns": report.running}
-    findings = report.findings()
+    findings = {place: complete.findings(some, "/".join(place)) for place, some in report.findings().items()}
     clusters = [_as_json(each, findings.get(each[:2], ())) for each in report.clusters]
     print_json(
         {**about, "complaints": report.complaints, "findings": report.fleet.findings, "clusters": clusters}
     )
 
 
-def _print_tables(report: _Report) -> None:
+def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
     findings, now = report.findings(), report.fleet.at
     columns = ("CLUSTER", "STATE", "LAST BACKUP", "SIZE", "FAILURES", "NEXT", "WHY")
     rows = (_row(each, findings.get(each[:2], ()), report.fleet) for each in report.clusters)
@@ -171,15 +175,28 @@ def _print_tables(report: _Report) -> None:
         for event in each.events:
             mark = "!" if event.warning else " "
             click.echo(f"{mark} {event.time} {each.namespace}/{each.name} {event.reason}: {event.message}")
-    # One line for each remedy, however many clusters need it.
-    for code, remedy in dict.fromkeys(
-        (each.code, each.remedy) for some in findings.values() for each in some
-    ):
-        click.echo(f"-> {code}: {remedy}")
+    for line in _remedy_lines(findings, complete):
+        click.echo(line)
     for doubt in report.unchecked():
         click.echo(f"not checked: {doubt}")
     for finding in report.fleet.findings:
         click.echo(f"! {finding.code}: {finding.message}; {finding.remedy}", err=True)
+
+
+def _remedy_lines(
+    findings: dict[tuple[str, str], tuple[Finding, ...]], complete: RemedyCompleter
+) -> list[str]:
+    """Each remedy once. Its commands name their cluster, unless many clusters need it."""
+    needed_by: dict[tuple[str, str], list[str]] = {}
+    for place, some in findings.items():
+        for finding in some:
+            needed_by.setdefault((finding.code, finding.remedy), []).append("/".join(place))
+    lines = (
+        f"-> {code}: {complete(remedy, cluster)}"
+        for (code, remedy), clusters in needed_by.items()
+        for cluster in (clusters if len(clusters) <= MAX_REMEDY_LINES else ["NAMESPACE/NAME"])
+    )
+    return list(dict.fromkeys(lines))
 
 
 def _seen_here(database: Database, namespaces: tuple[str, ...], most: int) -> list[ClusterView]:
