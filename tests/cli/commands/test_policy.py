@@ -15,8 +15,10 @@ from tests.cli.world import World, plain_environment
 from bao_backup.core.policies.registry import SUBJECTS
 
 #: What a person would run; here each writes down how it was called.
-TOOLS = ("aws", "az", "bao", "gcloud", "install", "mc")
+TOOLS = ("aws", "az", "bao", "gcloud", "install", "mc", "mkdir")
 NOTE = '#!/bin/sh\nprintf "%s\\0" "$(basename "$0")" "$@" "" >> "$CALLS"\n'
+#: The server has no auth method yet.
+NOTE += '[ "$1" != read ]\n'
 
 S3 = {"provider": "s3", "bucket": "backups", "credentialsSecretRef": {"name": "keys"}}
 
@@ -151,13 +153,16 @@ def test_the_script_says_to_a_shell_what_it_says_as_json(
         (tools / tool).write_text(NOTE)
         (tools / tool).chmod(0o755)
     printed = command("policy", "--output", "json").json
-    subprocess.run(
-        ["sh", "-e", "-u", "-c", command("policy").out],
-        cwd=pasted,
-        env=plain_environment(CALLS=str(tmp_path / "calls"), PATH=f"{tools}:{os.environ['PATH']}"),
-        check=True,
-        timeout=60,
-    )
+
+    def calls_of(log: Path, *scripts: str) -> list[str]:
+        for script in scripts:
+            variables = plain_environment(CALLS=str(log), PATH=f"{tools}:{os.environ['PATH']}")
+            subprocess.run(
+                ["sh", "-e", "-u", "-c", script], cwd=pasted, env=variables, check=True, timeout=60
+            )
+        return log.read_text().split("\0\0")
+
+    calls = calls_of(tmp_path / "calls", command("policy").out)
     files = {name: content for sheet in printed.values() for name, content in sheet["files"].items()}
     written = {path.name: path.read_text() for path in pasted.iterdir()}
     assert written.keys() == files.keys()
@@ -165,8 +170,9 @@ def test_the_script_says_to_a_shell_what_it_says_as_json(
         assert (json.loads(written[name]) if name.endswith(".json") else written[name]) == (
             content if name.endswith(".json") else content + "\n"
         )
-    calls = (tmp_path / "calls").read_text().split("\0\0")
-    assert len(calls) - 1 == sum(len(sheet["commands"]) for sheet in printed.values())
+    commands = [line for sheet in printed.values() for line in sheet["commands"]]
+    assert calls == calls_of(tmp_path / "calls of JSON", *commands)
+    assert any(call.startswith("bao\0auth\0enable\0") for call in calls)
     said = [word for call in calls for word in call.split("\0")]
     assert not any("$(" in word or word.endswith("\\") for word in said)
     if target["provider"] == "gcs":

@@ -379,7 +379,12 @@ SNAPSHOT = "sys/storage/raft/snapshot"
             Purpose.BACKUP,
             {"auth": secret("token")},
             False,
-            {SNAPSHOT: READ, "auth/token/lookup-self": READ, "sys/capabilities-self": ("update",)},
+            {
+                SNAPSHOT: READ,
+                "auth/token/lookup-self": READ,
+                "auth/token/renew-self": ("update",),
+                "sys/capabilities-self": ("update",),
+            },
         ),
         (Purpose.RESTORE, {}, False, {SNAPSHOT: ("read", "update"), **KNOWN, **MEMBERS, **SELF}),
         (

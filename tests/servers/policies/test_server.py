@@ -69,6 +69,31 @@ def test_the_commands_make_a_login_that_backs_up(
     assert tokens(printed.openbao) == before
 
 
+def test_each_backup_renews_the_printed_token(printed: Printed, tmp_path: Path) -> None:
+    """It has a period, and no end."""
+    printed.describe(by_secret("token", ""))
+    printed.paste(printed.script(), tmp_path / "pasted")
+    printed.give(tmp_path / "pasted", "token")
+    assert printed.back_up().code == 0
+    token = (tmp_path / "pasted" / "token").read_text().strip()
+    found = printed.openbao.ask("POST", "auth/token/lookup", {"token": token})["data"]
+    assert (found["period"], found["explicit_max_ttl"]) == (32 * 24 * 3600, 0)
+    assert found["last_renewal_time"] >= found["creation_time"]
+
+
+def test_the_whole_script_runs_to_its_end_twice(printed: Printed, tmp_path: Path) -> None:
+    """The store's part needs no service's user, and the second run finds the auth method enabled."""
+    printed.describe(by_secret("approle", printed.mount))
+    script = printed.site.run("policy", CLUSTER).out
+    assert "mkdir" in script
+    # Whatever users this machine has, the folder stays the test's.
+    script = script.replace("id bao-backup", "id no-such-user")
+    for folder in (tmp_path / "first", tmp_path / "second"):
+        printed.paste(script, folder)
+    printed.give(tmp_path / "second", "role_id", "secret_id")
+    assert printed.back_up().code == 0
+
+
 def test_the_commands_for_tokens_of_pods(
     printed: Printed, tmp_path: Path, issuer: OpenIdIssuer, authority: Authority
 ) -> None:

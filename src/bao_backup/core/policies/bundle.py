@@ -85,6 +85,11 @@ def command(*words: str) -> str:
     return " \\\n".join(lines)
 
 
+def only_if(condition: str, *commands: str) -> str:
+    """One shell command that runs these commands if the condition holds, and succeeds if it does not."""
+    return "\n".join((f"if {condition}; then", *(textwrap.indent(line, "  ") for line in commands), "fi"))
+
+
 def to_script(bundles: tuple[PolicyBundle, ...]) -> str:
     """The bundles as one shell script, with the notes as comments."""
     return "\n\n".join(_lines_of(bundle) for bundle in bundles)

@@ -18,15 +18,19 @@ SNAPSHOT = "sys/storage/raft/snapshot"
 FORCE = "sys/storage/raft/snapshot-force"
 REVOKE = "auth/token/revoke-self"
 LOOKUP = "auth/token/lookup-self"
+RENEW = "auth/token/renew-self"
 MARKER = "sys/wrapping/wrap"
 MEMBERS = "sys/storage/raft/configuration"
 CAPABILITIES = "sys/capabilities-self"
+
+_VAULT_AS_BAO = 'command -v bao > /dev/null || bao() { vault "$@"; }'
 
 _WHY = {
     SNAPSHOT: "A snapshot of the whole cluster: read to back up, update to restore.",
     FORCE: "A restore with other unseal keys, with force: true.",
     REVOKE: "Revokes the token at the end.",
     LOOKUP: "Reads when the token expires, and whether it is still valid after a restore.",
+    RENEW: "Renews a periodic token at each run, so that it does not expire.",
     MARKER: "Writes a marker that only other data lacks: it shows whether a restore happened.",
     MEMBERS: "Reads the number of nodes, to show what is overwritten.",
     CAPABILITIES: "Reads the permissions of the token before anything begins.",
@@ -41,7 +45,7 @@ def server_bundle(request: PolicyRequest) -> PolicyBundle:
     policy = policy_name(request)
     file = File(name=f"{policy}.hcl", content=to_hcl(rules(request)))
     write = command("bao", "policy", "write", policy, file.name)
-    first = PolicyStep(why="The policy.", files=(file,), commands=(write,))
+    first = PolicyStep(why="The policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
     login = login_steps(request, policy) if request.auth else ()
     return PolicyBundle(subject="server", about=request.where, steps=(first, *login), notes=_notes(request))
 
@@ -68,6 +72,8 @@ def rules(request: PolicyRequest) -> dict[str, tuple[str, ...]]:
         found[REVOKE] = ("update",)
     else:
         found[LOOKUP] = ("read",)
+        if request.purpose is Purpose.BACKUP:
+            found[RENEW] = ("update",)
     found[CAPABILITIES] = ("update",)
     return found
 
@@ -84,8 +90,8 @@ def to_hcl(rules_: Mapping[str, Sequence[str]]) -> str:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = [
         (
-            "Run this in the root namespace, with permission to write policies and roles. With Vault, "
-            "write vault instead of bao."
+            "Run this in the root namespace, with permission to write policies and roles. Where bao is "
+            "not installed, the commands use vault."
         ),
         (
             "The policy default is not needed: this policy contains the needed parts of it, and tokens are "

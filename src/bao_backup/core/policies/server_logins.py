@@ -5,12 +5,12 @@ from __future__ import annotations
 import math
 
 from bao_backup.core.documents.auth import Auth
-from bao_backup.core.policies.bundle import PolicyStep, command
+from bao_backup.core.policies.bundle import PolicyStep, command, only_if
 from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import partition_of, role_arn
 from bao_backup.core.server.auth_methods import AuthMethod
 
-#: The lifetime of a token that somebody must replace by hand: 32 days, the default maximum.
+#: The lifetime of a token, or its period if runs renew it: 32 days, the servers' default maximum.
 _TOKEN_TTL = "768h"  # noqa: S105 - a duration
 
 
@@ -166,9 +166,10 @@ def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
 
 
 def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+    lifetime = "-ttl" if request.purpose is Purpose.RESTORE else "-period"
     create = command(
         *("bao", "token", "create", "-orphan", "-no-default-policy", f"-policy={policy}"),
-        *(f"-ttl={_TOKEN_TTL}", "-field=token"),
+        *(f"{lifetime}={_TOKEN_TTL}", "-field=token"),
     )
     if request.purpose is Purpose.RESTORE:
         why = (
@@ -179,8 +180,7 @@ def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
         return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
     why = (
         f"A token. Move the file into the run's Secret: on a machine, to secrets/{auth.secret or 'NAME'}/. "
-        "The token expires after 32 days, and nothing renews it. Runs warn 14 days before, but "
-        "another login method is better."
+        "Each backup renews it, so it expires only after 32 days without one."
     )
     return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
 
@@ -194,8 +194,10 @@ def _secret_of(request: PolicyRequest) -> str:
 
 def _mount(auth: Auth, *configure: str) -> PolicyStep:
     enable = command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
-    why = "Once for each server. Skip this if it is mounted and configured already."
-    return PolicyStep(why=why, commands=(enable, *configure))
+    # A method that exists may serve other logins, so its configuration must not be replaced.
+    is_missing = f"! {command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
+    why = "The auth method, unless it is enabled already."
+    return PolicyStep(why=why, commands=(only_if(is_missing, enable, *configure),))
 
 
 def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:

@@ -1,6 +1,6 @@
 # server: openbao/prod, for backup
-# - Run this in the root namespace, with permission to write policies and roles. With Vault, write
-#   vault instead of bao.
+# - Run this in the root namespace, with permission to write policies and roles. Where bao is not
+#   installed, the commands use vault.
 # - The policy default is not needed: this policy contains the needed parts of it, and tokens are
 #   created without default. Anyone who can read a snapshot and has the unseal keys can read all
 #   secrets.
@@ -22,13 +22,16 @@ path "sys/capabilities-self" {
   capabilities = ["update"]
 }
 END
+command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-backup bao-backup.hcl
 
-# 2. Once for each server. Skip this if it is mounted and configured already.
-bao auth enable -path=jwt-operator jwt
-bao write auth/jwt-operator/config \
-  oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
-  bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
+# 2. The auth method, unless it is enabled already.
+if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
+  bao auth enable -path=jwt-operator jwt
+  bao write auth/jwt-operator/config \
+    oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
+    bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
+fi
 
 # 3. The role: only for tokens with this subject and this audience.
 bao write auth/jwt-operator/role/bao-backup role_type=jwt user_claim=sub \

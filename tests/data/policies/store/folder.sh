@@ -5,6 +5,9 @@
 # - On Kubernetes, runs have the user and group 1000. Kubernetes gives them the volume (fsGroup), if
 #   its type supports that.
 
-# 1. The folder belongs to the user who makes backups: here bao-backup, the user of the service.
-#    Skip this if you make them yourself. Nobody else may write there.
-install -d -o bao-backup -g bao-backup -m 0750 /srv/backups
+# 1. The folder belongs to the user who makes backups, and nobody else may write there. Run as root,
+#    this gives it to the service's user, bao-backup, if that user exists.
+mkdir -p -m 0750 /srv/backups
+if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
+  install -d -o bao-backup -g bao-backup -m 0750 /srv/backups
+fi
