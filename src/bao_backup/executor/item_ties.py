@@ -98,7 +98,7 @@ class TiePlanner:
                 self.folders[QUOTAS] = folder
                 self._items.append(replace(item, needs=needs))
             elif why or (self._session.read(item.name) or {}).get("path") != item.data["path"]:
-                why = why or "--enable restores it at the backup's path"
+                why = why or "--enable restores it"
                 self._warn(f"{item.note} ({item.name}) is not restored: {why}")
 
     def add_method(self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None) -> list[Item]:
@@ -123,7 +123,11 @@ class TiePlanner:
         )
         withheld, needs = self._bind(mount, target.namespace, method)
         self._warn_of_leftovers(mount, method)
-        self.add_quotas(mount.full_path, needs=(mount_call(mount),))
+        if target.full_path == mount.full_path:
+            self.add_quotas(mount.full_path, needs=(mount_call(mount),))
+        else:
+            for item in (quota.item for quota in self._quotas if quota.scope == mount.full_path):
+                self._warn(f"{item.note} ({item.name}) does not apply to {target.full_path}")
         if self._options.allow_lost_restrictions:
             return [*roles]
         return [

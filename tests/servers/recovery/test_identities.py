@@ -295,12 +295,14 @@ def test_entities_are_never_merged(company):
 def test_into_binds_only_a_method_that_trusts_the_same_issuer(company):
     """Another issuer's users would get these entities. A group stays with a method that exists."""
     company.hire()
+    company.ask("PUT", "sys/quotas/rate-limit/sso-all", {"path": "auth/sso", "rate": 900})
     company.site.back_up()
     company.enable("other", TokenIssuer())
     into = ("auth/sso/role/staff", "--into", "auth/other/role/staff")
     foreign = company.restore(*into)
     assert (foreign.code, foreign.plan) == (1, {"auth/other/role/staff": "left out"})
     assert "another configuration (other jwt_validation_pubkeys" in foreign.err
+    assert "sso-all) does not apply to auth/other/" in foreign.err
 
     company.ask("PUT", "auth/other/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
     beside = company.restore(*into)
