@@ -40,6 +40,7 @@ from bao_backup.core.recovery.roles import (
     ROLE_FOLDERS,
     ROLE_ID,
     beside_original,
+    folder_of,
     kind_of,
     place_of_roles,
     select_role,
@@ -267,20 +268,23 @@ def branch_of_roles(session: Session, stored: OpenEngine, selection: Selection) 
     """The roles of an auth method with what restricts them, by the API of a throwaway server."""
     mount, name, kind = stored.mount, selection.name, kind_of(stored.mount.type)
     role = select_role(mount, name, recursive=selection.recursive)
+    main = folder_of(mount, name)
+    if selection.into and main != ROLE_FOLDERS[kind]:
+        why, hint = f"--into does not take {main} alone", "leave it out, or restore the whole auth method"
+        raise ConfigurationError(f"restore {mount.full_path}{name}", why, hint=hint)
     place = place_of_roles(mount, role, selection.into, selection.namespace)
     absent = session.is_absent(place.path)
     engine = mount.full_path if absent else _checked(stored, find_method(session, place, kind))
     if not (name or selection.enable):
         what = f"only the roles of {mount.full_path} are restored; --enable adds its configuration"
         stored.backup.warn(f"warning: {what}")
-    found, folders, main = _read_roles(stored, role), folders_of(session, engine, kind), ROLE_FOLDERS[kind]
-    if name:
-        found.pop(CEL_ROLES, None)
-    if not found.keys() - {CRLS} and (name or not selection.enable):
+    found, folders = _read_roles(stored, main if name else "", role), folders_of(session, engine, kind)
+    if main not in found and (name or not (selection.enable or CEL_ROLES in found)):
         path = mount.full_path + main
         hint = f"try an older backup; bao-backup secrets history {path} finds one"
-        raise SecretNotInBackupError(f"read {path}{role}", "the backup has no such role", hint=hint)
-    if place.name != role:
+        what = "revocation list" if main == CRLS else "role"
+        raise SecretNotInBackupError(f"read {path}{role}", f"the backup has no such {what}", hint=hint)
+    if selection.into and place.name != role:
         item = replace(found[main][0], name=place.name)
         if ROLE_ID in item.data and (folders[main].read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]:
             item = beside_original(item, folders[main].path(role))
@@ -291,8 +295,11 @@ def branch_of_roles(session: Session, stored: OpenEngine, selection: Selection) 
     return Branch(items, Folders(session, engine, {folder: folders[folder] for folder in (main, *found)}))
 
 
-def _read_roles(stored: OpenEngine, role: str) -> dict[str, list[Item]]:
-    """One role or all of them, and all revocation lists, by the folders of the API. No list is empty."""
+def _read_roles(stored: OpenEngine, only: str, role: str) -> dict[str, list[Item]]:
+    """The items by the folders of the API. No list is empty.
+
+    With `only`, those of that folder, or its one `role`. Certificates bring all revocation lists.
+    """
     found: dict[str, list[Item]] = {}
     mount = stored.mount
     if all(name in ("config", "salt") for name in stored.names()):
@@ -301,7 +308,8 @@ def _read_roles(stored: OpenEngine, role: str) -> dict[str, list[Item]]:
         stage = Stage.RESTRICTION if prefix == CRLS else Stage.ITEM
         for name in folder.names():
             stored.backup.source.context.cancellation.raise_if_cancelled()
-            if role in ("", name) or prefix == CRLS:
+            selected = role in ("", name) if prefix == only else not only or prefix == CRLS
+            if selected:
                 fields = folder.read(name)
                 item = Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True)
                 found.setdefault(prefix, []).append(replace(item, stage=stage))

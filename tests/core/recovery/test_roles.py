@@ -19,6 +19,9 @@ def method(kind, namespace=""):
         ("oidc", "role", True, ""),
         ("cert", "certs/", True, ""),
         ("kubernetes", "", True, ""),
+        ("cert", "crls/Old", False, "old"),
+        ("oidc", "cel/role/Web", False, "Web"),
+        ("jwt", "cel/role", True, ""),
     ],
 )
 def test_a_path_names_roles(kind, name, recursive, role):
@@ -33,7 +36,7 @@ def test_a_path_names_roles(kind, name, recursive, role):
         ("ldap", "groups/", True, "its auth method is ldap"),
         ("approle", "role/web/secret-id", False, "secret ids are not restorable"),
         ("approle", "role/web/role-id", False, "it is a part of a role"),
-        ("jwt", "login", False, "only the roles are restorable, below auth/x/role/, and auth/x/config"),
+        ("jwt", "login", False, "below auth/x/role/, auth/x/cel/role/, and auth/x/config"),
         ("cert", "role/web", False, "below auth/x/certs/"),
         ("approle", "role/", False, "it names a folder"),
         ("approle", "role/web", True, "it is no folder"),

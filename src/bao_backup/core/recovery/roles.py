@@ -16,6 +16,7 @@ AUTH, CONFIG = "auth/", "config"
 ROLE_FOLDERS = {APPROLE: "role/", "kubernetes": "role/", "jwt": "role/", CERT: "certs/"}
 #: The folders of revocation lists, and of the CEL roles that only OpenBao has.
 CRLS, CEL_ROLES = "crls/", "cel/role/"
+_OTHER_FOLDERS = {CERT: CRLS, "jwt": CEL_ROLES}
 #: Servers return these beside their successors, `token_policies` and so on, if a role was written with them.
 _ALIASES = frozenset({"policies", "ttl", "max_ttl", "period", "num_uses", "bound_cidrs", "bound_cidr_list"})
 #: Fields that only one product has, and whose default is not empty.
@@ -41,10 +42,16 @@ def names_config(mount: Mount, name: str) -> bool:
     return is_auth(mount) and name == CONFIG and kind_of(mount.type) in ROLE_FOLDERS.keys() - {APPROLE}
 
 
+def folder_of(mount: Mount, name: str) -> str:
+    """The folder of the API that a path in an auth method is in; by default, that of its roles, or ""."""
+    other = _OTHER_FOLDERS.get(kind := kind_of(mount.type))
+    return other if other and f"{name}/".startswith(other) else ROLE_FOLDERS.get(kind, "")
+
+
 def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
-    """The role that a path in an auth method names; "" for all of them. Raises ConfigurationError."""
-    doing, folder = f"restore {mount.full_path}{name}", ROLE_FOLDERS.get(kind_of(mount.type))
-    if folder is None:
+    """The name in the path's `folder_of`; "" for all of them. Raises ConfigurationError."""
+    doing, folder = f"restore {mount.full_path}{name}", folder_of(mount, name)
+    if not folder:
         why = f"its auth method is {mount.type}; restorable are the roles of {', '.join(ROLE_FOLDERS)}"
         passwords = "; passwords are not restorable: no API returns them" if mount.type == "userpass" else ""
         raise ConfigurationError(doing, why + passwords, hint=_BROWSE)
@@ -54,6 +61,8 @@ def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
         return ""
     if not name.startswith(folder):
         why = f"of an auth method only the roles are restorable, below {mount.full_path}{folder}"
+        if other := _OTHER_FOLDERS.get(kind_of(mount.type)):
+            why += f", {mount.full_path}{other}"
         why += f", and {mount.full_path}{CONFIG}" if names_config(mount, CONFIG) else ""
         raise ConfigurationError(doing, why, hint=_BROWSE)
     role, _, part = name.removeprefix(folder).partition("/")
@@ -62,7 +71,7 @@ def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
         raise ConfigurationError(doing, why, hint=f"restore {mount.full_path}{folder}{role}")
     if recursive:
         raise ConfigurationError(doing, "it is no folder", hint="leave out --recursive")
-    return role.lower()  # as servers do
+    return role if folder == CEL_ROLES else role.lower()  # as servers do
 
 
 def place_of_roles(mount: Mount, role: str, into: str, namespace: str) -> Place:
