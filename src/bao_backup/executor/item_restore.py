@@ -26,7 +26,7 @@ from bao_backup.adapters.openbao.recovery.mounts import (
     supports_namespaces,
     type_at_server,
 )
-from bao_backup.adapters.openbao.recovery.password_policies import PASSWORD_POLICIES
+from bao_backup.adapters.openbao.recovery.password_policies import PASSWORD_POLICIES, PasswordPolicies
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.mounts import KV_TYPES, POLICIES, Mount, MountCollector
@@ -284,7 +284,9 @@ class _Planner:
         self._ties.restores_policies = True
         for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
             selected = mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped))
-            if selected and not _is_own(mount):
+            if selected and mount.type == "system":
+                self._add_password_policies(mount)
+            elif selected and not _is_own(mount):
                 self._add_mount(mount, "", alone=False)
         for warning in unrestored_warnings(self._backup.source, self._backup.unsealed.keyrings, mounts, top):
             self._backup.warn(warning)
@@ -351,6 +353,14 @@ class _Planner:
             items = (replace(item, stage=Stage.RESTRICTION) for item in items)
         guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
         self._items.append(_below(destination.path(""), items, guards))
+
+    def _add_password_policies(self, system: Mount) -> None:
+        policies = PasswordPolicies(self._session, system.namespace)
+        items = load_part(OpenEngine(self._backup, system), policies)
+        if found := [*_below(system.namespace, items, policies.path(""))]:
+            self._backup.password_policies.update(item.name for item in found)
+            self._folders[policies.path("")] = policies
+            self._items.append(found)
 
     def _enable(self, mount: Mount, *, alone: bool) -> bool:
         """Plan to enable a mount if it is missing. Returns whether it can be filled."""

@@ -13,6 +13,7 @@ pytestmark = pytest.mark.servers
 WHOLE = ("/", "-r", "--enable", "-o", "json")
 ADMIN = 'path "*" { capabilities = ["create", "read", "update", "list", "sudo"] }'
 APP = 'path "kv/data/db" { capabilities = ["read"] }\npath "cards/decrypt/a" { capabilities = ["update"] }'
+PIN = 'length = 4\nrule "charset" { charset = "7" }'
 ROLE = {"role_id": "web", "bind_secret_id": False, "token_bound_cidrs": "127.0.0.1", "token_policies": "app"}
 
 
@@ -67,8 +68,10 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     site.ask("PUT", "auth/token/roles/ci", {"allowed_policies": "app"})
     site.ask("PUT", "sys/auth/token/tune", {"max_lease_ttl": "8h"})
     site.ask("PUT", "sys/audit/file", {"type": "file", "options": {"file_path": "discard"}})
+    site.ask("PUT", "sys/policies/password/pin", {"policy": PIN})
     site.back_up()
     destroy(site)
+    site.ask("DELETE", "sys/policies/password/pin")
     site.cluster.policy("admin", ADMIN)
     site.cluster.policy("default", site.read("sys/policies/acl/default")["policy"] + "\n# newer")
     site.ask("PUT", "sys/auth/rescue", {"type": "userpass"})
@@ -86,13 +89,14 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
 
     assert done.code == 0, done.err
     assert_application_works(site, ciphertext)
+    assert site.read("sys/policies/password/pin/generate") == {"password": "7777"}
     assert {path: action for path, action in done.plan.items() if action != "create"} == {
         "sys/policies/acl/admin": "changed",
         "sys/policies/acl/default": "changed",
         "sys/policies/acl/default-ceiling": "unchanged",
     }
     assert "logins get this policy" in done.notes["sys/policies/acl/default"]
-    [warning] = json.loads(done.out)["warnings"][:1]
+    [warning] = (text for text in json.loads(done.out)["warnings"] if text.startswith("not restored"))
     assert "root namespace: the audit devices; the token roles; the tuning of auth/token/." in warning
     assert "the token of this restore" not in done.err
 

@@ -64,9 +64,6 @@ def mount_call(mount: Mount) -> str:
 def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
     """The item that creates a namespace, such as "team/a/". Parents come first."""
     parent, slash, name = path[:-1].rpartition("/")
-    note = (
-        "creates the namespace; its tokens, token roles, leases, entities, groups, MFA rules "
-        "and password policies that no database uses do not come back"
-    )
+    note = "creates the namespace; its tokens, token roles, leases, entities, groups and MFA rules stay lost"
     body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)

@@ -13,6 +13,9 @@ from bao_backup.flows.barrier.compare import engine_folder_of
 from bao_backup.flows.barrier.entries import BEHIND_ALL, read_until
 from bao_backup.flows.catalog.source import SnapshotSource
 
+#: The areas that are restored, wholly or in part -> what is left of them.
+_LEFT_OF = {"sys/policies/password/": "", "sys/quotas/": "any quota that is not on a mount or namespace"}
+
 
 def unrestored_warnings(
     source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector, top: str
@@ -34,8 +37,8 @@ def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) 
         reader.take(built_in.get(engine_folder_of(path)), path, value)
     titles = defaultdict[str, set[str]](set)
     for area in reader.areas.values():
-        if area.count:
-            titles[area.namespace].add(area.title)
+        if area.count and (title := _LEFT_OF.get(area.path, area.title)):
+            titles[area.namespace].add(title)
     for namespace, _ in reader.audit_devices:
         titles[namespace].add("the audit devices")
     for mount in mounts.auth_mounts:
