@@ -75,6 +75,10 @@ REASONS: dict[str, frozenset[str]] = {
     "what a run was asked, and what it did: the same names with other types": frozenset(
         {"RunSettings", "Result"}
     ),
+    "the states of one backup in a listing, and what a run found of them in its whole target": frozenset(
+        {"StoredBackup", "Result"}
+    ),
+    "the backups that a scrub will read, and the counts after it": frozenset({"ScrubPlan", "ScrubOutcome"}),
     "another program's JSON, and our own in receipts": frozenset({"RaftMeta", "SnapshotMeta"}),
     "a secret's metadata as its engine stores it, and as the API returns it": frozenset(
         {"SecretMetadata", "ServerMetadata"}
