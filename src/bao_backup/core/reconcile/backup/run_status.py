@@ -168,7 +168,7 @@ _KEYS = {
     KeysState.REKEYED: (
         "False",
         "KeysChanged",
-        "the unseal keys were changed since {key} was opened: run bao-backup prove with the new ones",
+        "the unseal keys were changed since {key} was opened: with the new ones, run bao-backup prove latest",
     ),
     KeysState.UNREADABLE: (
         "False",
