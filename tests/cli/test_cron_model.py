@@ -12,6 +12,7 @@ import shutil
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from tests.cli.commands.test_loss_by_restore import Story
 from tests.cli.commands.test_verify import flip
 from tests.harness.receivers import Hook
 
@@ -270,6 +271,27 @@ def test_repaired_damage_ends_with_the_next_backup(crontab, line, code):
     assert crontab.believes == {}
     assert crontab.run(*line.split()) == 0
     assert crontab.heard.count(("resolved", code, PRIMARY)) == 1
+
+
+def test_damage_is_told_of_its_own_target(crontab):
+    """The next backup repairs a copy."""
+    flip(min(crontab.folder(OFFSITE).rglob("*.snap")), -20)
+    assert crontab.run("verify", "--all") == 6
+    ((key, notice),) = crontab.believes.items()
+    assert (key, "--target-name offsite" in notice["remedy"]) == (("VerifyFailed", OFFSITE), True)
+    crontab.backup()
+    assert crontab.believes == {}
+
+
+def test_a_loss_by_a_restore_is_told_as_such(crontab, server):
+    """Once for all targets. It ends with the first backup after `accept`."""
+    Story(crontab.command, server, crontab.world).restore()
+    crontab.backup()
+    ((key, notice),) = crontab.believes.items()
+    assert (key, "do not undo the restore" in notice["remedy"]) == (("InventoryDropped", PRIMARY), True)
+    assert crontab.command("accept", notice["message"].split()[0]).code == 0
+    crontab.backup()
+    assert crontab.believes == {}
 
 
 def test_another_jobs_receiver_is_not_mistaken_for_ours(crontab):

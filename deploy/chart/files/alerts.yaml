@@ -89,8 +89,8 @@ groups:
         annotations:
           summary: "Too many or too few backups of {{ $labels.namespace }}/{{ $labels.name }} are kept."
           description: >-
-            With `RetentionFailed`, allow the runs to delete. With `BackupsMissing`, something else deletes
-            backups: check the bucket's lifecycle rules.
+            With `RetentionFailed`, allow the runs to delete. With `BackupsMissing`, a target has lost its
+            backups: check that its disk is mounted, and the bucket's lifecycle rules.
       - alert: BaoBackupHoldsLess
         expr: openbao_backup_finding{code="InventoryDropped"}
         labels: {severity: critical}

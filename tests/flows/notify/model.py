@@ -142,6 +142,8 @@ class Cluster:
         mounted = "unmounted" not in faults
         world.finish(after=10 * SECOND, holdings=self._store("", mounted=mounted), **self.traces)
         self.disproven |= {"BackupFailing": moment, "BackupOverdue": moment}
+        if not self.traces.get("shrunk"):
+            self.disproven["InventoryDropped"] = moment
         self.backed_up = world.now
         self._knows_disk |= mounted
         self._emptied = self._knows_disk and not mounted
@@ -156,7 +158,7 @@ class Cluster:
 
     def _end_scrub(self):
         if self.world.started_checks[-1].target:
-            end(self.world)  # only the primary target has faults for a scrub
+            self._end_offsite_scrub()
         elif "denied" in self.faults:
             end(self.world, "StorageDenied", 5)
         elif "damaged" in self.faults:
@@ -164,6 +166,13 @@ class Cluster:
         else:
             end(self.world)
             self.disproven["ScrubFailed"] = self._scene.moment
+
+    def _end_offsite_scrub(self):
+        if "offsite damaged" in self.faults:
+            end(self.world, "StoredDiffers")
+        else:
+            end(self.world)
+            self.disproven["ScrubFailed offsite"] = self._scene.moment
 
     def _end_copy(self):
         if "offsite dead" in self.faults:

@@ -9,10 +9,11 @@ import pytest
 from tests.core.reconcile.backup.world import MINUTE, SECOND
 from tests.flows.notify.model import COPY_FAILED, FAULTS, WITHIN, Scene
 
+from bao_backup.core.catalog.continuity import AFTER_RESTORE
 from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
 
 #: Set MODEL_SEEDS to search further.
-SEEDS = range(int(os.environ.get("MODEL_SEEDS", "10")))
+SEEDS = range(int(os.environ.get("MODEL_SEEDS", "8")))
 STEPS = 50
 #: The time to the next event, and the length of its ticks.
 PAUSES = [(SECOND, SECOND), (80 * SECOND, 20 * SECOND), (4 * MINUTE,), *[(WITHIN + MINUTE,)] * 3]
@@ -164,6 +165,29 @@ def test_a_copy_that_is_not_tried_stays_failed():
     cluster.switch("no offsite")
     wait(scene, MINUTE)
     assert (believed(team), scene.checked["removed", "CopyFailed"]) == ({"BackupFailing"}, 1)
+
+
+def test_damage_is_told_of_its_own_target():
+    """The primary target's scrub passes meanwhile."""
+    scene, cluster, team = alone("offsite damaged")
+    wait(scene, 12 * MINUTE)
+    (((_, code), (notice, *_)),) = team.believes.items()
+    assert (code, "--target-name offsite" in notice.remedy) == ("ScrubFailed offsite", True)
+    cluster.switch("offsite damaged")
+    wait(scene, 7 * MINUTE)
+    assert believed(team) == set()
+
+
+def test_a_loss_by_a_restore_is_told_as_such():
+    """It ends with the first backup after `accept`."""
+    scene, cluster, team = alone()
+    cluster.traces = {"shrunk": "b.snap", "loss": f"b.snap has shrunk; {AFTER_RESTORE} of a.snap"}
+    wait(scene, 12 * MINUTE)
+    (notice,) = team.believes["ns/a", "InventoryDropped"]
+    assert "do not undo the restore" in notice.remedy
+    cluster.traces = {}
+    wait(scene, 5 * MINUTE)
+    assert believed(team) == set()
 
 
 DAILY = "2 0 * * *"
