@@ -1,12 +1,10 @@
 """The PKI engine `ca/` of a real server, as administrators and clients use it."""
 
-from base64 import b64encode
-from urllib.parse import quote
-
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509 import ocsp
+from tests.harness import client
 
 WHOLE = ("ca/", "--recursive")
 WEB = {"allowed_domains": "web.test", "allow_subdomains": True, "key_type": "ec", "ttl": "1h"}
@@ -57,11 +55,14 @@ def restore(site, *arguments, to=""):
     return site.restore(*arguments, "-o", "json", to=to)
 
 
-def ocsp_status(site, certificate, authority):
+def ocsp_status(site, certificate, authority, engine="ca/"):
     """What OCSP says of a certificate: GOOD, REVOKED or UNKNOWN, or else why it refuses."""
     request = ocsp.OCSPRequestBuilder().add_certificate(certificate, authority, hashes.SHA256()).build()
-    reply = site.cluster.leader().request(
-        "GET", "ca/ocsp/" + quote(b64encode(request.public_bytes(Encoding.DER)), safe="")
+    # Not in the URL: whether a server takes its base64 there depends on the random serial number.
+    node, body = site.cluster.leader(), request.public_bytes(Encoding.DER)
+    headers = {"Content-Type": "application/ocsp-request"}
+    reply = client.request(
+        "POST", f"{node.url}/v1/{engine}ocsp", body=body, headers=headers, context=node.context
     )
     response = ocsp.load_der_ocsp_response(reply.body)
     successful = response.response_status is ocsp.OCSPResponseStatus.SUCCESSFUL

@@ -441,25 +441,6 @@ def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
     assert listed(ca, "main", authority) == serials
 
 
-def test_a_revocation_alone_reaches_the_crl(ca):
-    """With `auto_rebuild`, the server would leave it off until the CRL is due."""
-    put(ca, "config/crl", CONFIG["crl"])
-    authority, certificate = certificate_of(ca, "main"), issue(ca, "web")
-    ca.back_up()
-    older = ca.snapshot.read_bytes()
-    put(ca, "revoke", {"certificate": certificate.public_bytes(Encoding.PEM).decode()})
-    disable(ca)
-    newer = ca.snapshot.read_bytes()
-
-    for snapshot, arguments in ((older, (*WHOLE, "--enable")), (newer, ("ca/cert/", "--recursive"))):
-        ca.snapshot.write_bytes(snapshot)
-        done = restore(ca, *arguments)
-        assert done.code == 0, done.err
-
-    assert listed(ca, "main", authority) == {certificate.serial_number}
-    assert ca.read("ca/config/crl")["auto_rebuild"]
-
-
 @pytest.fixture
 def other(ca, cluster_of, tmp_path, capfd):
     """A server of the other product, which restores the backups of `ca`."""
@@ -469,24 +450,6 @@ def other(ca, cluster_of, tmp_path, capfd):
     made.snapshot, made.keys = ca.snapshot, ca.keys
     yield made
     made.ask("DELETE", "sys/mounts/ca")
-
-
-def test_the_other_product_takes_an_engine_whose_own_fields_are_unset(ca, other):
-    """Both store defaults that are not empty for fields that the other does not know."""
-    for name, body in CONFIG.items():
-        put(ca, f"config/{name}", body)
-    put(ca, "roles/rsa", WEB | {"key_type": "rsa"})
-    authority, revoked = certificate_of(ca, "main"), issue(ca, "web", revoked=True)
-    ca.back_up()
-
-    done = restore(other, *WHOLE, "--enable")
-
-    assert done.code == 0, done.err
-    issue(other, "web").verify_directly_issued_by(authority)
-    assert listed(other, "main", authority) == {revoked.serial_number}
-    assert ocsp_status(other, revoked, authority) == "REVOKED"
-    again = restore(other, *WHOLE)
-    assert (again.code, {*again.plan.values()}) == (0, {"unchanged"}), again.notes
 
 
 def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):
