@@ -195,11 +195,14 @@ class DefaultIssuer(Part):
     stage = Stage.BASIS + 1
     blocks = False
 
-    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:  # noqa: ARG002 - it has no names
+    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """The public key of the backup's default."""
         default = _default_of(_stored_issuers(backup))
-        if default is None or default.absent or not _has_issuers(self._session):
+        if default is None or default.absent:
             return []
+        if not _has_issuers(self._session):
+            why = f"this server has only one CA; restore {self._engine}{_CA} instead"
+            return [] if name is None else [Item("", absent=why, left_out=True)]
         path = self._engine + _ISSUER + default.name
         return [Item("", {_PUBLIC: default.data[_PUBLIC]}, {"issuer": path}, needs=(path,))]
 
