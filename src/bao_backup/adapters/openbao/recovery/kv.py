@@ -24,12 +24,11 @@ from bao_backup.core.recovery.versioned import (
     unstored_metadata,
     writes_of,
 )
+from bao_backup.core.values import prepare_for_threads
 
 T = TypeVar("T")
 
-# msgspec prepares a type when it is first decoded, and crashes the process if another thread needs it
-# meanwhile (seen with 0.22.0). Several threads decode these, so they are prepared now.
-msgspec.json.Decoder(tuple[ServerMetadata, EngineConfig])
+prepare_for_threads(ServerMetadata, EngineConfig)
 
 
 class _KvFolder(ServerFolder, ABC):

@@ -9,6 +9,7 @@ import msgspec
 from bao_backup.adapters.storage.gcs.reader import BucketReader
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
+from bao_backup.core.values import prepare_for_threads
 
 _FIELDS = "versioning,retentionPolicy,objectRetention,lifecycle,encryption"
 _DAY = 24 * 3600
@@ -52,6 +53,9 @@ class _Bucket(msgspec.Struct, rename="camel"):
     object_retention: _Kept | None = None
     lifecycle: _Rules = msgspec.field(default_factory=_Rules)
     encryption: _Key = msgspec.field(default_factory=_Key)
+
+
+prepare_for_threads(_Bucket)
 
 
 def ask_facts(reader: BucketReader) -> StoreFacts:

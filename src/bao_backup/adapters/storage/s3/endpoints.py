@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.values import prepare_for_threads
 
 #: AWS's variables for other endpoints, by their names in botocore's rules.
 VARIANTS = {"UseFIPS": "AWS_USE_FIPS_ENDPOINT", "UseDualStack": "AWS_USE_DUALSTACK_ENDPOINT"}
@@ -30,6 +31,9 @@ class _Partition(msgspec.Struct, rename="camel"):
 
 class _Partitions(msgspec.Struct):
     partitions: tuple[_Partition, ...]
+
+
+prepare_for_threads(_Partitions)
 
 
 def amazon_url(service: str, region: str, environment: Mapping[str, str]) -> str:
