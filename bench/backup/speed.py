@@ -96,8 +96,9 @@ def backup(stage: Stage, plan: Plan) -> Section:
     ]
     size = size_in_words(found.load.size)
     summary = (
-        f"A backup of {size} from OpenBao into S3 takes {s3.ours}, {s3.value:.2f} times as long as "
-        f"`curl | rclone`. Into a folder it takes {folder.value:.2f} times as long as `snapshot save`."
+        f"A backup of {size} from OpenBao into S3 takes {s3.ours}, and `curl | rclone` {s3.peer}. "
+        f"Into a folder it takes {folder.ours}, and `snapshot save` {folder.peer}. "
+        "Where the ranges overlap, neither is clearly faster."
     )
     return Section("Backups", BACKUP.format(size=size, runs=plan.runs), rows, [FLOOR, found.note()], summary)
 
