@@ -76,13 +76,15 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
     assert cause in " ".join(command("show", name).out.split())
 
 
-def test_a_restore_by_the_api(story, world, server):
-    """Its proposal has the warning."""
+@pytest.mark.parametrize("safety_backup", [True, False])
+def test_a_restore_by_the_api(story, world, server, safety_backup):
+    """Its proposal has the warning. Like a Job, it finds the cluster's folder without a document."""
     proposals = []
     done = api.open_catalogue(world.target.as_uri(), "default/prod").restore(
         story.before,
         api.Server((server.address,), token_file=world.folder / "secrets/token/token"),
         confirm=lambda proposal: proposals.append(proposal) or True,
+        safety_backup=safety_backup,
     )
     assert [any(FORECAST in line for line in each.warnings) for each in (*proposals, done)] == [True, True]
     assert AFTER_RESTORE in story.back_up().json["loss"]
