@@ -98,6 +98,8 @@ def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
     ("ran", "text"),
     [
         (f"list {DOCUMENT}", "use the bao-backup that wrote it"),
+        ("secrets restore 5c7ad90e db/ -r", "  bao-backup secrets restore 5c7ad90e db/config/a --overwrite"),
+        ("secrets restore --yes a.snap db/", "  bao-backup secrets restore --yes a.snap db/config/a"),
         (
             "trigger --kubernetes --cluster x",
             "use bao-backup trigger: wrong; bao-backup trigger --help",

@@ -14,8 +14,8 @@ import click
 
 from bao_backup.cli.printed_commands import PROGRAM, CommandLine, find_command, format_words, options_by_name
 
-#: A command after "run: " was built in full by `printed_commands`.
-_MENTION = re.compile(rf"(?<![\w/`-])(?<!run: ){PROGRAM}(?= [a-z])")
+#: A command after "run: ", or on an indented line of its own, was built in full by `printed_commands`.
+_MENTION = re.compile(rf"(?<![\w/`-])(?<!run: )(?<!^  ){PROGRAM}(?= [a-z])")
 _END_OF_CLAUSE = re.compile(rf"; |\n|{PROGRAM} ")
 #: The next word, without the punctuation of the sentence around it.
 _NEXT_WORD = re.compile(r" ((?:'[^']*'|[^\s,;()'])*(?:'[^']*'|[^\s,;()'.:]))")

@@ -34,6 +34,7 @@ def test_a_reviewer_token_that_was_replaced_or_wiped(site):
         config |= {"disable_local_ca_jwt": True}
         site.ask("PUT", "sys/auth/pods", {"type": "kubernetes"})
         site.ask("PUT", "auth/pods/config", config | {"token_reviewer_jwt": "e30.e30.b2xk"})
+        site.snapshot = site.snapshot.with_name("my backup")  # the printed command must quote it
         site.back_up()
         role = {"bound_service_account_names": "web", "bound_service_account_namespaces": "apps"}
         site.ask("PUT", "auth/pods/role/web", role)
