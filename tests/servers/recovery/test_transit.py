@@ -95,6 +95,23 @@ def test_a_disabled_engine_comes_back(site):
     assert decrypts(site, "aes", old["aes"])
 
 
+def test_a_key_that_refuses_old_data_is_not_unchanged(site):
+    """The plan's command makes it decrypt again."""
+    site.ask("PUT", "sys/mounts/cards", {"type": "transit"})
+    old = encrypt(site, "aes")
+    site.back_up()
+    site.ask("PUT", "cards/keys/aes/rotate")
+    site.ask("PUT", "cards/keys/aes/config", {"min_decryption_version": 2})
+
+    done = site.restore("cards/keys/aes", *JSON)
+
+    assert (done.code, done.plan["cards/keys/aes"], decrypts(site, "aes", old)) == (1, "changed", False)
+    path, setting = done.notes["cards/keys/aes"].partition(" write ")[2].split()
+    site.ask("PUT", path, dict([setting.split("=")]))
+    assert decrypts(site, "aes", old)
+    assert site.restore("cards/keys/aes", *JSON).plan["cards/keys/aes"] == "unchanged"
+
+
 def test_another_key_of_the_same_second(site):
     """The server's HMAC tells them apart. Without the right to ask, the plan says that it is not known."""
     site.ask("PUT", "sys/mounts/cards", {"type": "transit"})

@@ -112,6 +112,10 @@ class Keys(Part):
                     "not known to be the same key: the server returns no key material; "
                     f"comparing it takes update on {self._engine}verify/{item.name}"
                 )
+            if key.get("min_decryption_version", 0) > (oldest := max(1, ours["min_decryption_version"])):
+                command = shlex.join(["bao", "write", f"{path}/config", f"min_decryption_version={oldest}"])
+                notes.append(f"it refuses data of older versions; to allow them again, run: {command}")
+                return Found(Presence.KEPT, note="; ".join(notes))
             return Found(Presence.SAME if same else Presence.NOT_COMPARED, note="; ".join(notes))
         options = shlex.join([ours["source"], "--into", f"{path}-restored"])
         advice = f"a key is never replaced; to get the backup's beside it, restore {options}"
