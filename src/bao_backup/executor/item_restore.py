@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
@@ -349,8 +350,9 @@ class _Planner:
             self._items.append(_below(mount.full_path + APART, load_part(stored, setting), mount.full_path))
         items, destination = self.branch(mount, name, may_be_empty=True)
         self._folders[destination.path("")] = destination
-        if mount.is_policies:  # a policy may deny what a role's other policies allow
-            items = (replace(item, stage=Stage.RESTRICTION) for item in items)
+        if mount.is_policies:  # a policy may deny what a login's other policies allow
+            blocks = partial(self._ties.applies_by_identity, mount.namespace)
+            items = (replace(item, stage=Stage.RESTRICTION, blocks=blocks(item.name)) for item in items)
         guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
         self._items.append(_below(destination.path(""), items, guards))
 

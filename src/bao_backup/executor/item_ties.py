@@ -21,7 +21,7 @@ from bao_backup.adapters.openbao.recovery.quotas import QuotaFolder
 from bao_backup.adapters.openbao.recovery.roles import find_method
 from bao_backup.adapters.openbao.recovery.session import Session
 from bao_backup.core.barrier.kv import read_data
-from bao_backup.core.barrier.mounts import Mount, MountCollector
+from bao_backup.core.barrier.mounts import POLICIES, Mount, MountCollector
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.bindings import Method, describe, plan_bindings
@@ -37,6 +37,7 @@ from bao_backup.core.recovery.roles import (
     ROLE_ID,
     kind_of,
     place_of_roles,
+    policies_of,
     select_role,
 )
 from bao_backup.core.text import count_in_words
@@ -145,7 +146,15 @@ class TiePlanner:
             place = place_of_roles(mount, role, selection.into, selection.namespace)
             path = find_method(self._session, place, kind_of(mount.type)).path
             target = replace(mount, namespace=place.namespace, path=path.removeprefix(place.namespace))
-        return Branch(self.add_method(mount, [*branch.items], target), branch.destination)
+        roles = self.add_method(mount, [*branch.items], target)
+        if self.restores_policies:
+            roles = [_after_policies(role, mount.namespace) for role in roles]
+        return Branch(roles, branch.destination)
+
+    def applies_by_identity(self, namespace: str, policy: str) -> bool:
+        """Whether an entity or a group may have the policy, and so a login with any role."""
+        stored = self._ties.identities[namespace]
+        return bool(stored.unreadable) or policy in stored.attached_policies
 
     @cached_property
     def _ties(self) -> Ties:
@@ -233,3 +242,12 @@ class TiePlanner:
 
     def _warn(self, text: str) -> None:
         self._backup.warn(f"warning: {printable(text)}")
+
+
+def _after_policies(role: Item, namespace: str) -> Item:
+    """A role needs each of its policies, since one may deny what the others allow."""
+    if role.stage != Stage.ITEM:
+        return role
+    folder, names = namespace + POLICIES, policies_of(role.data)
+    paths = [folder] if names is None else [folder + name for name in sorted(names)]
+    return replace(role, needs=(*role.needs, *paths))

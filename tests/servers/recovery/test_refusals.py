@@ -87,6 +87,39 @@ def test_a_policy_that_denies_one_write(site):
     assert site.ask("LIST", "one/")["data"]["keys"] == names[1:]
 
 
+def test_a_refused_policy_holds_back_only_the_roles_that_may_get_it(accident):
+    """By their own list, by a program, or through a group."""
+    site, logins = accident, {"bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
+    site.ask("PUT", "sys/namespaces/refusing", {})
+    site.ask("PUT", "refusing/sys/auth/apps", {"type": "approle"})
+    site.ask("PUT", "refusing/sys/auth/sso", {"type": "jwt"})
+    site.ask("PUT", "refusing/auth/sso/cel/role/any", {"cel_program": {"expression": "false"}})
+    for name in ("web", "batch", "staff"):
+        site.ask("PUT", f"refusing/sys/policies/acl/{name}", {"policy": f"# {name}"})
+    for name in ("web", "batch"):
+        site.ask("PUT", f"refusing/auth/apps/role/{name}", logins | {"role_id": name, "token_policies": name})
+    site.ask("PUT", "refusing/identity/group", {"name": "staff", "policies": "staff"})
+    site.back_up()
+    roles = ["auth/apps/role/batch", "auth/apps/role/web", "auth/sso/cel/role/any"]
+    whole = ("refusing/", "-r", "--server-binary", str(site.cluster.binary), *JSON)
+
+    for policy, held_back in (("staff", roles), ("batch", roles[::2])):
+        path = f"refusing/sys/policies/acl/{policy}"
+        for lost in (path, *(f"refusing/{role}" for role in roles)):
+            site.ask("DELETE", lost)
+
+        def refuse(request, forward, path=path):
+            return HttpResponse(400, b'{"errors":["no"]}') if request.path.endswith(path) else forward()
+
+        with site.front(refuse) as front:
+            done = site.restore(*whole, to=front.url)
+
+        assert (done.code, [*refusals(done)]) == (1, [path]), done.err
+        assert [role for role in roles if site.read(f"refusing/{role}") is None] == held_back
+    assert site.ask("PUT", "refusing/auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
+    site.ask("DELETE", "sys/namespaces/refusing")
+
+
 @pytest.mark.parametrize("site", [VAULT], indirect=True)
 def test_more_revocations_than_the_crl_may_have(site):
     """Vault answers 500, although it has stored each revocation."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import NamedTuple, Protocol
 
 from bao_backup.core.recovery.areas import read_bucket
@@ -80,6 +81,12 @@ class StoredIdentities:
     memberships: dict[str, list[str]] = field(default_factory=dict)
     #: The number of its records that cannot be read.
     unreadable: int = 0
+
+    @cached_property
+    def attached_policies(self) -> set[str]:
+        """The names of the policies of all entities and groups. Ask only after all records are read."""
+        identities = (*self.entities.values(), *self.groups.values())
+        return {name.lower() for identity in identities for name in identity.policies}
 
     def entity(self, identifier: str) -> Identity | None:
         """See `Directory`."""

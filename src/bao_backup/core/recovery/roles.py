@@ -92,6 +92,14 @@ def beside_original(item: Item, original: str) -> Item:
     return Item(item.name, data, note=f"its role id is not restored, since {original} has it")
 
 
+def policies_of(role: Mapping[str, Any]) -> set[str] | None:
+    """The names of the policies that a role gives its tokens. None if they are computed at each login."""
+    if "cel_program" in role or role.get("token_policies_template_claims"):
+        return None
+    names = {name.strip().lower() for name in role.get("token_policies") or ()}  # as servers do
+    return names if role.get("token_no_default_policy") else names | {"default"}
+
+
 def differing_fields(backup: Mapping[str, Any], server: Mapping[str, Any]) -> list[str]:
     """The sorted names of the fields in which two roles differ. An empty field equals a missing one."""
     names = {*backup, *server} - _ALIASES - (set() if ROLE_ID in backup else {ROLE_ID})
