@@ -1,9 +1,17 @@
 """Fields that a server hides, or that one side does not know."""
 
+import json
+from datetime import UTC, datetime
+
 import pytest
 
+from bao_backup.core.barrier.kv import read_metadata
+from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.recovery.fields import UnknownFieldsError, split_hidden
-from bao_backup.core.recovery.stored import check_engine_config
+from bao_backup.core.recovery.mounts import lockout_item
+from bao_backup.core.recovery.plan import Found, Presence, decide
+from bao_backup.core.recovery.policies import read_policy
+from bao_backup.core.recovery.stored import check_engine_config, living_item, policy_item
 from bao_backup.core.recovery.tuning import other_tuning
 
 
@@ -44,3 +52,39 @@ def test_a_new_limit_of_a_kv_engine_is_named():
     check_engine_config(b"\x08\x03")
     with pytest.raises(UnknownFieldsError, match="field 4; upgrade bao-backup"):
         check_engine_config(b"\x08\x03\x20\x01")
+
+
+@pytest.mark.parametrize(
+    ("fields", "named"),
+    [
+        ({"Version": 2, "Templated": True, "Type": 0}, ""),
+        ({"DataVersion": 3, "Modified": "2026-11-22T02:00:00Z", "CASRequired": True}, ""),
+        ({"NotBefore": "0001-01-01T00:00:00Z", "Paths": None}, ""),
+        ({"NotBefore": "2026-11-22T02:00:00Z"}, "NotBefore"),
+        ({"Type": 7}, "Type"),
+    ],
+)
+def test_a_policy_with_a_new_option_is_not_written(fields, named):
+    """The option may limit it, as an expiration does."""
+    record = json.dumps({"Raw": "# rules", **fields}).encode()
+    item = policy_item("app", read_policy(record), datetime(2026, 11, 23, tzinfo=UTC))
+    assert item.unreadable == bool(named)
+    assert item.absent == (named and f"this version does not know its value of {named}; upgrade bao-backup")
+
+
+@pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])
+def test_new_metadata_of_a_secret_is_named(field, action):
+    """Field 11 is Vault's last author, and 12 is unknown. The value is restored in both cases."""
+    item = living_item("db", {"v": 1}, read_metadata(b"\x0a\x02db" + field), None)
+    assert decide(item, Found(Presence.MISSING), overwrite=False) == "create"
+    assert decide(item, Found(Presence.SAME), overwrite=False) == action
+    assert ("metadata field 12; upgrade bao-backup" in item.unknown) == (action == "not compared")
+
+
+@pytest.mark.parametrize("value", [0, 3])
+def test_a_new_setting_of_the_lockout_is_named(value):
+    """If it is set, it holds back the method's roles."""
+    mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
+    item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
+    assert (item.unreadable, "tries; upgrade bao-backup" in item.absent) == (bool(value), bool(value))
+    assert (item.name, item.guards) == ("sys/auth/apps/tune", "auth/apps/")

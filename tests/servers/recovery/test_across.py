@@ -116,6 +116,7 @@ def test_an_ssh_ca_signs_in_the_other_product(site, other):
 
     held_back = {step["path"] for step in json.loads(done.out)["heldBack"]}
     assert (done.code, refused, held_back) == (bool(lost), {}, lost), done.err
+    assert any("holds back 1 write" in text for text in json.loads(done.out)["warnings"]) == bool(lost)
     assert {signer(other, name) for name in roles} == {signer(site, "staff")}
     assert other.read("hosts/roles/next") is None
 

@@ -196,6 +196,7 @@ def test_unknown_numbers_are_named(site):
     done = site.restore("cards/", "-r", "--enable", *JSON)
 
     assert done.code == 1
+    assert "is unknown; upgrade bao-backup" in done.err.splitlines()[-1]
     assert "key type 99 is unknown; upgrade bao-backup" in done.notes["cards/keys/type"]
     assert "key derivation function 7 is unknown; upgrade bao-backup" in done.notes["cards/keys/kdf"]
     assert site.ask("LIST", "cards/keys")["data"]["keys"] == ["known"]

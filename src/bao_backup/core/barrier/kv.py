@@ -26,6 +26,8 @@ from bao_backup.core.values import Value
 METADATA = b"metadata/"
 SALT = b"salt"
 VERSIONS = b"versions/"
+#: The known fields of a secret's metadata. Vault's 11 is its last author; OpenBao's 401 counts the writes.
+_METADATA_FIELDS = frozenset({*range(1, 12), 400, 401})
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _NANOSECONDS = 1_000_000_000
 #: Keeps fractions as they are written: a float would lose digits.
@@ -80,6 +82,8 @@ class SecretMetadata(Value, frozen=True, kw_only=True):
     delete_version_after: int = 0
     #: Only OpenBao has it.
     metadata_cas_required: bool = False
+    #: The stored fields that this program does not know.
+    unknown: tuple[str, ...] = ()
 
     @property
     def settings(self) -> dict[str, Any]:
@@ -142,6 +146,7 @@ def read_metadata(text: bytes) -> SecretMetadata | None:
         cas_required=bool(number_field(fields, 8)),
         delete_version_after=lifetime,
         metadata_cas_required=bool(number_field(fields, 400)),
+        unknown=tuple(f"metadata field {number}" for number in fields.keys() - _METADATA_FIELDS),
     )
 
 

@@ -70,9 +70,13 @@ def check_known(
     record: Mapping[str, Any], known: Collection[str], defaults: Mapping[str, Any] | None = None
 ) -> None:
     """Raise UnknownFieldsError if a field that is not `known` is set, and not to its value in `defaults`."""
-    unknown = {name: value for name, value in record.items() if name not in known and _holds_value(value)}
-    if names := differing_fields(unknown, {}, defaults or {}):
+    if names := differing_fields(unknown_fields(record, known), {}, defaults or {}):
         raise UnknownFieldsError(names)
+
+
+def unknown_fields(record: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
+    """The fields that are set, and not `known`."""
+    return {name: value for name, value in record.items() if name not in known and _holds_value(value)}
 
 
 def decode_record(record: bytes | Mapping[str, Any], form: type[T]) -> T:

@@ -59,6 +59,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     plan_warning: str = ""
     #: Why a write would grant more than the backup did. Then it is left out, unless the server has it.
     withheld: str = ""
+    #: Names the fields that this program does not know. It is written without them, and is never unchanged.
+    unknown: str = ""
 
     def __repr__(self) -> str:
         """Only the name."""

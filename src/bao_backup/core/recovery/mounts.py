@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from msgspec.structs import replace
+
 from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.recovery.fields import UnknownFieldsError, check_known, unknown_form
 from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.roles import is_auth
 
@@ -51,9 +54,14 @@ def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
     stored = entry["config"].get(_LOCKOUT)
     if not stored:
         return None
+    path = f"{mount_call(mount)}/tune"
+    try:
+        check_known(stored, _LOCKOUT_FIELDS)
+    except UnknownFieldsError as error:
+        return replace(unknown_form(path, error), stage=Stage.RESTRICTION, guards=mount.full_path)
     fields = {new: stored[old] for old, new in _LOCKOUT_FIELDS.items() if old in stored}
     fields = {name: value // _NANO if name.endswith("duration") else value for name, value in fields.items()}
-    return Item(f"{mount_call(mount)}/tune", fields, stage=Stage.RESTRICTION, guards=mount.full_path)
+    return Item(path, fields, stage=Stage.RESTRICTION, guards=mount.full_path)
 
 
 def mount_call(mount: Mount) -> str:

@@ -120,4 +120,6 @@ def _decide(item: Item, found: Found | None, *, overwrite: bool, force: bool) ->
     if found.presence in (Presence.DIFFERENT, Presence.KEPT):
         replaces = overwrite and found.presence is Presence.DIFFERENT and not item.beside
         return Action.OVERWRITE if replaces else Action.CHANGED
-    return Action.CREATE if found.presence is Presence.MISSING else Action.UNCHANGED
+    if found.presence is Presence.MISSING:
+        return Action.CREATE
+    return Action.NOT_COMPARED if item.unknown else Action.UNCHANGED

@@ -6,8 +6,9 @@ from datetime import datetime
 from typing import Any
 
 from bao_backup.core.barrier.kv import SecretMetadata, VersionState
-from bao_backup.core.recovery.fields import UnknownFieldsError
+from bao_backup.core.recovery.fields import UnknownFieldsError, unknown_form
 from bao_backup.core.recovery.item import Item
+from bao_backup.core.recovery.policies import check_policy
 from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
 from bao_backup.core.text import count_in_words
 
@@ -37,7 +38,9 @@ def living_item(
     if others := sum(each != state and not each.destroyed for each in versions):
         notes.append(f"{count_in_words(others, 'other version')} not restored: see secrets get --version")
     created, ends = (state.created_time, state.deletion_time) if state else ("", "")
-    return Item(name, fields, settings, created, ends, note="; ".join(notes))
+    # A new field may be bookkeeping that every secret has, so it must not keep the values out.
+    unknown = str(UnknownFieldsError(metadata.unknown)) if metadata and metadata.unknown else ""
+    return Item(name, fields, settings, created, ends, note="; ".join(notes), unknown=unknown)
 
 
 def engine_config(text: bytes) -> dict[str, Any] | None:
@@ -75,6 +78,10 @@ def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item
         return Item(name, absent=_NO_VALUE, unreadable=True)
     if "expiration" in fields and datetime.fromisoformat(fields["expiration"]) <= now:
         return Item(name, absent=f"it expired at {fields['expiration']}")
+    try:
+        check_policy(fields)
+    except UnknownFieldsError as error:
+        return unknown_form(name, error)
     options = sorted(fields.keys() - {"policy"})
     note = f"only OpenBao keeps {', '.join(options)}" if options else ""
     if "expiration" in fields:

@@ -15,6 +15,7 @@ from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.recovery.dependencies import Failures
+from bao_backup.core.recovery.fields import UPGRADE
 from bao_backup.core.recovery.item import Item
 from bao_backup.core.recovery.lifetimes import EXPIRED, in_folder
 from bao_backup.core.recovery.plan import CONFLICT, Action, Found, Incomplete, Presence, Step, decide
@@ -36,6 +37,7 @@ _KEPT = 1000
 #: Seconds between two messages on the progress.
 _REPORT_EVERY = 5.0
 _AGAIN = "the same command goes on, and writes nothing twice"
+_UNKNOWN = f"fields that this version does not know are not restored, as the notes of the plan say; {UPGRADE}"
 _OVERWRITE_ALONE = "to write the backup's, name it alone with --overwrite"
 
 
@@ -88,6 +90,8 @@ class ManyRestore:
         self._not_replaced = ""
         #: The first item whose write would grant more than the backup did, with the reason.
         self._withheld = ""
+        #: The first item with a field that this program does not know, which is not written for that.
+        self._too_new = ""
         self.written = 0
         self.refused: list[Step] = []
         self.held_back: list[Step] = []
@@ -126,6 +130,8 @@ class ManyRestore:
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
             if item.unreadable or item.left_out:
                 self._failures.add(item, self._destination.path(item.name))
+                if item.absent.endswith(UPGRADE) and not self._too_new:
+                    self._too_new = f"{self._destination.path(item.name)}: {item.absent}"
             elif action.writes:
                 self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
                 self._temporary.expect(self._destination.path(item.name), item.stage)
@@ -148,6 +154,8 @@ class ManyRestore:
             self._rows.add(name.encode(), b"")
         self._warn(*self._temporary.plan())
         self.counts |= Counter(row.action for _, row in self._each_row())
+        if self.counts[Action.UNREADABLE] or self.counts[Action.LEFT_OUT]:
+            self._warn_of_dependents()
 
     @property
     def steps(self) -> Iterable[Step]:
@@ -198,6 +206,8 @@ class ManyRestore:
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
         if self._withheld:
             raise SecretNotWrittenError(doing, self._withheld, hint=self._done)
+        if self._too_new:
+            raise SecretNotWrittenError(doing, self._too_new, hint=self._done)
         if unreadable := self.counts[Action.UNREADABLE]:
             why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; try another backup for the rest")
@@ -213,7 +223,8 @@ class ManyRestore:
 
     def _take_notes(self, item: Item, found: Found, action: Action) -> list[str]:
         """The notes for an item's row. Also records what they mean for the whole plan."""
-        notes = [found.note]
+        notes = [found.note, item.unknown]
+        self._warn(item.unknown and _UNKNOWN)
         if action.writes:
             notes += [found.loss, found.warning, item.note]
             self.destructive += bool(found.loss)
@@ -233,6 +244,15 @@ class ManyRestore:
 
     def _warn(self, *warnings: str) -> None:
         self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
+
+    def _warn_of_dependents(self) -> None:
+        """Name the causes for which writes of the plan are certain to be held back."""
+        causes = Counter(self._failures.holding_back(item) for item, _ in self._each_write())
+        del causes[""]
+        for cause, count in causes.most_common(_KEPT):
+            self._warn(
+                f"{cause} is not restored, which holds back {count_in_words(count, 'write')} of this plan"
+            )
 
     def _warn_at_once(self, text: str) -> None:
         self._warn(text)

@@ -50,8 +50,8 @@ class OneRestore:
         self.existed = bool(self.version) or found.presence is not Presence.MISSING
         self.deletion: str = found.state.get("deletion", "")
         self.stays: bool = found.state.get("stays", False)
-        notes = (found.loss, item.note, found.warning, unrestored, item.plan_warning, found.plan_warning)
-        self.warnings = [note for note in notes if note]
+        notes = (found.loss, item.note, item.unknown, found.warning, unrestored)
+        self.warnings = [note for note in (*notes, item.plan_warning, found.plan_warning) if note]
         self.earlier_warnings: list[str] = []
         action = Action.OVERWRITE if self.existed else Action.CREATE
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0) | {action: 1}
