@@ -43,7 +43,8 @@ def test_a_reviewer_token_that_was_replaced_or_wiped(site):
         kept = site.restore("auth/pods/", *WHOLE, "--overwrite")
         assert (kept.code, kept.plan["auth/pods/config"], reviewer()) == (0, "not compared", "e30.e30.bmV3")
         assert "e30.e30" not in kept.out + kept.err
-        assert site.run(printed_command(kept)).code == 0
+        alone = site.run(printed_command(kept))
+        assert (alone.code, "replaces token_reviewer_jwt at the server" in alone.out) == (0, True), alone.err
         assert reviewer() == "e30.e30.b2xk"
 
         site.ask("PUT", "auth/pods/config", config)

@@ -137,7 +137,7 @@ class Fields(Part):
             notes = (f"other {', '.join(changed)} at the server", self.why_unsupported(item))
             return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), loss=loss)
         if unseen:
-            note, loss = f"the server does not return {unseen}", f"the write replaces the server's {unseen}"
+            note, loss = f"the server does not return {unseen}", f"the write replaces {unseen} at the server"
             return Found(Presence.NOT_COMPARED, state, note, loss=loss, replaceable=True)
         return Found(Presence.SAME, state)
 
