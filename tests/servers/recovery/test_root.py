@@ -69,6 +69,7 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     site.ask("PUT", "sys/auth/token/tune", {"max_lease_ttl": "8h"})
     site.ask("PUT", "sys/audit/file", {"type": "file", "options": {"file_path": "discard"}})
     site.ask("PUT", "sys/policies/password/pin", {"policy": PIN})
+    site.ask("PUT", "sys/quotas/rate-limit/kv", {"path": "kv", "rate": 900})  # restored, so in no warning
     site.back_up()
     destroy(site)
     site.ask("DELETE", "sys/policies/password/pin")

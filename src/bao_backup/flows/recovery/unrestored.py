@@ -8,13 +8,14 @@ from collections.abc import Iterator
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import MountCollector
+from bao_backup.core.recovery.quotas import QUOTAS, read_quota
 from bao_backup.flows.barrier.areas import AreaReader
 from bao_backup.flows.barrier.compare import engine_folder_of
 from bao_backup.flows.barrier.entries import BEHIND_ALL, read_until
 from bao_backup.flows.catalog.source import SnapshotSource
 
 #: The areas that are restored, wholly or in part -> what is left of them.
-_LEFT_OF = {"sys/policies/password/": "", "sys/quotas/": "any quota that is not on a mount or namespace"}
+_LEFT_OF = {"sys/policies/password/": "", "sys/quotas/": "the quotas of the whole server"}
 
 
 def unrestored_warnings(
@@ -34,7 +35,8 @@ def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) 
     reader = AreaReader(keyrings, mounts, Gaps())
     built_in = {mount.engine_folder: mount for mount in mounts.mounts if mount.is_built_in}
     for path, value in read_until(source, BEHIND_ALL):
-        reader.take(built_in.get(engine_folder_of(path)), path, value)
+        if not _is_restorable_quota(keyrings, path, value):
+            reader.take(built_in.get(engine_folder_of(path)), path, value)
     titles = defaultdict[str, set[str]](set)
     for area in reader.areas.values():
         if area.count and (title := _LEFT_OF.get(area.path, area.title)):
@@ -45,3 +47,10 @@ def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) 
         if mount.type == "token" and mount.lifetimes:
             titles[mount.namespace].add(f"the tuning of {mount.path}")
     return titles
+
+
+def _is_restorable_quota(keyrings: Keyrings, path: bytes, value: bytes) -> bool:
+    """Such a quota has a row in the plan, or a warning of its own."""
+    return path.startswith(QUOTAS.encode()) and bool(
+        read_quota(path.decode("utf-8", "replace"), keyrings.decrypt(path, value) or b"")
+    )
