@@ -183,6 +183,8 @@ class ItemRestore:
                 force=request.overwrite,
                 temporary=backup.temporary,
             )
+            # Also if no role is left to withhold: the server has them all, or the method has users instead.
+            restore.unsafe = restore.unsafe or planner.unrestricted
         return restore
 
 
@@ -212,6 +214,11 @@ class _Planner:
             self._mounts = read_mounts(source, keyrings, everywhere=True, gaps=self._gaps)
             raise_if_damaged(source, self._gaps)
         return self._mounts
+
+    @property
+    def unrestricted(self) -> str:
+        """As of `TiePlanner`."""
+        return self._ties.unrestricted
 
     def branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
         """What is below a path of a mount."""

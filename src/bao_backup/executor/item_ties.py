@@ -24,7 +24,7 @@ from bao_backup.core.barrier.kv import read_data
 from bao_backup.core.barrier.mounts import POLICIES, Mount, MountCollector
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
-from bao_backup.core.recovery.bindings import Method, describe, plan_bindings
+from bao_backup.core.recovery.bindings import Method, deleted_limits, describe, plan_bindings
 from bao_backup.core.recovery.identities import MfaRule
 from bao_backup.core.recovery.item import Item, Stage
 from bao_backup.core.recovery.mounts import lockout_item, mount_call
@@ -45,10 +45,9 @@ from bao_backup.executor.item_branches import Backup, Branch, OpenEngine, Select
 from bao_backup.flows.recovery.ties import Ties, read_quotas, read_ties
 from bao_backup.ports.recovery import Destination
 
-_WITHHELD = (
-    "logins would lose restrictions, as the warnings say; "
-    "fix that, or accept it with --allow-lost-restrictions"
-)
+_OR_ACCEPT = "or accept it with --allow-lost-restrictions"
+_AS_WARNED = f"as the warnings say; fix that, {_OR_ACCEPT}"
+_WITHHELD = f"logins would lose restrictions, {_AS_WARNED}"
 #: Paths that the warning about templates names.
 _MAX_TEMPLATES = 20
 
@@ -67,6 +66,8 @@ class TiePlanner:
     Attributes:
         folders: the destinations of its items, by the beginnings of their whole paths.
         restores_policies: whether the request also restores the policies of its namespaces.
+        unrestricted: the first auth method whose logins lose restrictions, and what to do. Empty if there is
+            none, or if that is allowed.
     """
 
     def __init__(
@@ -78,6 +79,8 @@ class TiePlanner:
         self._mfa_rules: dict[tuple[str, MfaRule], list[Method]] = {}
         self.folders: dict[str, Destination] = {}
         self.restores_policies = False
+        self.unrestricted = ""
+        self._directories: dict[tuple[str, str], ServerDirectory] = {}
 
     def items(self) -> Iterator[Item]:
         """All that was added, named by whole paths."""
@@ -108,6 +111,7 @@ class TiePlanner:
         `target`: where the roles go, if not to the backup's path.
         """
         target = target or mount
+        roles = [self._guard_policies(role, mount, target) for role in roles]
         live = find_live_mount(self._session, target.namespace, target.full_path)
         if live.accessor == mount.accessor:
             return [*roles]
@@ -121,6 +125,7 @@ class TiePlanner:
             mismatch=self._mismatch(OpenEngine(self._backup, mount), target),
             policies={"default"}.union(*(role.get("token_policies") or () for role in granting)),
             role_ids={role.get(ROLE_ID, "") for role in granting} if mount.type == APPROLE else None,
+            backed_up={other.accessor for other in self._mounts().auth_mounts},
         )
         withheld, needs = self._bind(mount, target.namespace, method)
         self._warn_of_leftovers(mount, method)
@@ -131,8 +136,10 @@ class TiePlanner:
                 self._warn(f"{item.note} ({item.name}) does not apply to {target.full_path}")
         if self._options.allow_lost_restrictions:
             return [*roles]
+        if withheld and not self.unrestricted:
+            self.unrestricted = f"logins at {method.path} have lost restrictions, {_AS_WARNED}"
         return [
-            replace(role, withheld=withheld, needs=(*role.needs, *needs))
+            replace(role, withheld=withheld or role.withheld, needs=(*role.needs, *needs))
             if role.stage == Stage.ITEM
             else role
             for role in roles
@@ -164,15 +171,36 @@ class TiePlanner:
     def _quotas(self) -> list[Quota]:
         return read_quotas(self._backup.source, self._backup.unsealed.keyrings)
 
+    def _directory(self, mount: Mount, namespace: str) -> ServerDirectory:
+        """That of a namespace at the server, for the logins of a method in the backup."""
+        if (key := (mount.namespace, namespace)) not in self._directories:
+            self._directories[key] = ServerDirectory(
+                self._session,
+                namespace,
+                self._ties.identities[mount.namespace],
+                restores=self.restores_policies,
+                overwrites=self._options.overwrite,
+            )
+        return self._directories[key]
+
+    def _guard_policies(self, role: Item, mount: Mount, target: Mount) -> Item:
+        """Withhold a role that would give more than it did, because one of its policies is gone."""
+        if role.stage != Stage.ITEM or self.restores_policies:
+            return role
+        deleted = deleted_limits(policies_of(role.data) or (), self._directory(mount, target.namespace))
+        if not deleted:
+            return role
+        paths = ", ".join(target.namespace + POLICIES + name for name in deleted)
+        loss = f"its logins would get in without the restrictions of {paths}, which the server lacks"
+        if self._options.allow_lost_restrictions:
+            return replace(role, note="; ".join(filter(None, (role.note, loss))))
+        return replace(role, withheld=f"{loss}; restore that first, {_OR_ACCEPT}")
+
     def _bind(self, mount: Mount, namespace: str, method: Method) -> tuple[str, list[str]]:
         """Add the bindings. Returns why no role is written, or "", and the paths that roles need."""
-        stored, restores = (
-            self._ties.identities[mount.namespace],
-            self.restores_policies and self._options.overwrite,
-        )
-        survey = ServerDirectory(self._session, namespace, stored, restores=restores).survey()
-        bindings = plan_bindings(method, stored, survey)
-        for warning in describe(method, bindings, survey):
+        survey = self._directory(mount, namespace).survey()
+        bindings = plan_bindings(method, self._ties.identities[mount.namespace], survey)
+        for warning in describe(method, bindings):
             self._warn(warning)
         if bindings.aliases or bindings.mfa_rules:
             self.folders.setdefault(namespace + IDENTITY, Binder(self._session, namespace))

@@ -2,6 +2,7 @@
 
 import json
 import uuid
+from contextlib import ExitStack, nullcontext
 
 import pytest
 from tests.harness.http_server import json_response
@@ -11,6 +12,7 @@ from tests.servers.recovery.accident import Accident
 from tests.servers.recovery.test_enable import delete_namespace
 
 from bao_backup.api import Keys, RestoreAction, Server, open_snapshot
+from bao_backup.executor import item_branches
 
 pytestmark = pytest.mark.servers
 
@@ -75,7 +77,7 @@ class Company:
 
     def entity(self, name, **fields):
         """An entity with an alias. Returns its id."""
-        entity = self.ask("PUT", "identity/entity", {"name": f"{name}-{uuid.uuid4()}", **fields})["id"]
+        entity = self.ask("PUT", "identity/entity", {"name": f"sso-{uuid.uuid4()}", **fields})["id"]
         alias = {"name": name, "canonical_id": entity, "mount_accessor": self.accessor()}
         self.ask("PUT", "identity/entity-alias", alias | {"custom_metadata": {"desk": "7"}})
         return entity
@@ -142,6 +144,7 @@ def tidy(site):
     """Remove all that a `Company` leaves in a shared server beside its mounts."""
     folders = (
         "identity/mfa/login-enforcement",
+        "identity/entity/name",
         "identity/group/name",
         "sys/policies/acl",
         "sys/quotas/rate-limit",
@@ -151,6 +154,22 @@ def tidy(site):
             for name in site.ask("LIST", folder)["data"]["keys"]:
                 if name.startswith("sso-"):
                     site.ask("DELETE", f"{folder}/{name}")
+
+
+@pytest.fixture(autouse=True)
+def one_throwaway_server(site, monkeypatch):
+    """A test's restores from the same backup share one, since starting it takes most of their time."""
+    serve_backup, servers = item_branches.serve_backup, {}
+
+    def shared(source, unsealed, binary):
+        content = site.snapshot.read_bytes()
+        if content not in servers:
+            servers[content] = stack.enter_context(serve_backup(source, unsealed, binary))
+        return nullcontext(servers[content])
+
+    with ExitStack() as stack:
+        monkeypatch.setattr(item_branches, "serve_backup", shared)
+        yield
 
 
 @pytest.fixture
@@ -285,10 +304,61 @@ def test_entities_are_never_merged(company):
     lookup = {"alias_name": "mallory", "alias_mount_accessor": company.accessor()}
     new = company.ask("PUT", "identity/lookup/entity", lookup)["id"]
     assert new != ids["mallory"]
-    company.ask("PUT", f"identity/entity/id/{new}", {"disabled": True})
+    company.ask("PUT", f"identity/entity/id/{new}", {"name": "sso-mallory", "disabled": True})
     done = company.restore(*WHOLE)
     assert (done.code, company.logins()) == (0, RESTRICTED), done.err
     assert "2 aliases are not bound again" in done.err
+
+
+def test_a_method_that_is_disabled_twice(company):
+    """Its second accessor is in no backup. Once the role is there, the restore still fails."""
+    company.lose()
+    company.enable()
+    company.entity("mallory", disabled=True)
+    company.require_mfa("sso-later", auth_method_accessors=company.accessor())
+    second = company.accessor()
+    company.ask("DELETE", "sys/auth/sso")
+    company.enable()
+    company.role()
+
+    failed = company.restore(*WHOLE)
+    assert (failed.code, {*failed.plan.values()}) == (1, {"unchanged"}), failed.err
+    for lost in ("being disabled", "the MFA rule sso-later"):
+        assert f"would get in without {lost}: it is tied to {second}" in failed.err
+    assert ALLOW in failed.err.splitlines()[-1]
+    assert company.restore(*WHOLE, ALLOW).code == 0
+
+
+def test_groups_rules_and_policies_that_were_deleted_with_the_method(company):
+    """The entities are left, so their aliases can be bound, but that restricts nobody."""
+    ids = company.hire(external=False)
+    company.ask("PUT", "identity/group", {"name": "sso-temps", "policies": "sso-no-prod"})
+    company.ask("PUT", "identity/group/name/sso-temps", {"member_entity_ids": ids["alice"]})
+    company.lose()
+    for path in ("identity/group/name/sso-temps", "identity/group/name/sso-all-admins"):
+        company.ask("DELETE", path)
+    company.ask("DELETE", "sys/policies/acl/sso-no-prod")
+
+    refused = company.restore(*WHOLE)
+    assert (refused.code, company.has_role()) == (1, False), refused.err
+    losses = [text for text in json.loads(refused.out)["warnings"] if "would get in" in text]
+    assert sorted(text.split()[1] for text in losses) == ["alice", "dan", "root"]
+
+
+@only_openbao
+def test_a_role_waits_for_its_deleted_deny(company):
+    """Also in a method that has kept its accessor."""
+    both = {"role_type": "jwt", "token_policies": "sso-staff,sso-no-prod"}
+    company.ask("PUT", "auth/sso/role/staff", both)
+    company.site.back_up()
+    for path in ("auth/sso/role/staff", "sys/policies/acl/sso-no-prod"):
+        company.ask("DELETE", path)
+
+    refused = company.restore("auth/sso/role/staff")
+    assert (refused.code, company.has_role()) == (1, False), refused.err
+    assert "sys/policies/acl/sso-no-prod" in refused.notes["auth/sso/role/staff"]
+    assert company.restore("sys/policies/acl/sso-no-prod").code == 0
+    assert (company.restore("auth/sso/role/staff").code, company.login("alice")) == (0, "denied")
 
 
 @only_openbao
@@ -368,11 +438,12 @@ def test_in_a_namespace(site):
 
 
 @only_openbao
-def test_an_approle_and_a_userpass_method(site):
+def test_an_approle_and_a_userpass_method(company):
     """A role id is not shown. Users do not come back, but one who is created again is still disabled."""
+    site = company.site
     for kind, name in (("approle", "the-role-id"), ("userpass", "ada")):
         site.ask("PUT", f"sys/auth/{kind}-2", {"type": kind})
-        entity = site.ask("PUT", "identity/entity", {"disabled": True})["data"]["id"]
+        entity = site.ask("PUT", "identity/entity", {"name": f"sso-{name}", "disabled": True})["data"]["id"]
         accessor = site.read("sys/auth")[f"{kind}-2/"]["accessor"]
         site.ask(
             "PUT", "identity/entity-alias", {"name": name, "canonical_id": entity, "mount_accessor": accessor}
@@ -381,7 +452,6 @@ def test_an_approle_and_a_userpass_method(site):
         role = {"role_id": name, "bind_secret_id": False, "token_bound_cidrs": "127.0.0.1"}
         site.ask("PUT", f"auth/approle-2/role/{name[:3]}", role)
     site.ask("PUT", "auth/userpass-2/users/ada", {"password": "old"})
-    company = Company(site)
     company.lose("approle-2", "userpass-2")
 
     done = company.restore("auth/approle-2/", "-r", "--enable")

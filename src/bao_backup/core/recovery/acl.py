@@ -77,6 +77,12 @@ def restricting(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[R
             yield rule
 
 
+def narrows(rules: Collection[Rule], others: Collection[Rule]) -> bool:
+    """As `restricting`, but a limit counts only on a path that `others` grant."""
+    granted = [_pattern(other.path) for other in others if other.capabilities]
+    return any(_overlap(_pattern(rule.path), path) for rule in restricting(rules, others) for path in granted)
+
+
 def _hides(narrow: str, wide: str) -> bool:
     return _overlap(_pattern(narrow), _pattern(wide)) and _priority(narrow) > _priority(wide)
 

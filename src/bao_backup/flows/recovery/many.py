@@ -61,6 +61,7 @@ class ManyRestore:
         destructive: how many writes of the plan destroy something at the server.
         kept: how many changed items are never overwritten.
         incomplete: why the backup may lack items, if that is known. Then `write` fails after its writes.
+        unsafe: the first path that grants more than in the backup, or would, with the reason. Likewise.
         written: the number of items that are written so far.
         refused: the first items that were to be written and are not, each with the reason as its note.
         held_back: likewise, those that were not tried, because they depend on one that is not restored.
@@ -88,8 +89,7 @@ class ManyRestore:
         self._held = 0
         #: The first item that was to be overwritten, and never is.
         self._not_replaced = ""
-        #: The first item whose write would grant more than the backup did, with the reason.
-        self._withheld = ""
+        self.unsafe = ""
         #: The first item with a field that this program does not know, which is not written for that.
         self._too_new = ""
         self.written = 0
@@ -204,8 +204,8 @@ class ManyRestore:
             if self._held:
                 why += f"; {count_in_words(self._held, 'dependent item')} held back"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
-        if self._withheld:
-            raise SecretNotWrittenError(doing, self._withheld, hint=self._done)
+        if self.unsafe:
+            raise SecretNotWrittenError(doing, self.unsafe, hint=self._done)
         if self._too_new:
             raise SecretNotWrittenError(doing, self._too_new, hint=self._done)
         if unreadable := self.counts[Action.UNREADABLE]:
@@ -235,7 +235,7 @@ class ManyRestore:
                 self.replaceable.append(self._destination.path(item.name))
         elif action is Action.LEFT_OUT:
             notes.append(item.withheld)
-            self._withheld = self._withheld or f"{self._destination.path(item.name)}: {item.withheld}"
+            self.unsafe = self.unsafe or f"{self._destination.path(item.name)}: {item.withheld}"
         return notes
 
     @property

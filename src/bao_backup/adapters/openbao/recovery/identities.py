@@ -46,11 +46,14 @@ def find_live_mount(session: Session, namespace: str, path: str) -> LiveMount:
 
 
 class ServerDirectory:
-    """The `Directory` of a namespace at the server. The backup stands in for what is gone or denied."""
+    """The `LiveDirectory` of a namespace."""
 
-    def __init__(self, session: Session, namespace: str, stored: StoredIdentities, *, restores: bool) -> None:
-        """`restores`: whether the same restore overwrites the server's policies with the backup's."""
-        self._session, self._namespace, self._stored, self._restores = session, namespace, stored, restores
+    def __init__(
+        self, session: Session, namespace: str, stored: StoredIdentities, *, restores: bool, overwrites: bool
+    ) -> None:
+        """`restores`, `overwrites`: whether the same restore writes missing policies, and changed ones."""
+        self._session, self._namespace, self._stored = session, namespace, stored
+        self._restores, self._overwrites = restores, restores and overwrites
         self._engine = namespace + IDENTITY
         self._read: dict[str, dict[str, Any] | None] = {}
         self._denials: dict[Right, str] = {}
@@ -58,6 +61,8 @@ class ServerDirectory:
     def survey(self) -> Survey:
         """List the aliases and MFA rules. What cannot be read is None, with the reason."""
         survey = Survey(self, None, None, self._denied)
+        if table := self._get(f"{self._namespace}sys/auth"):
+            survey = survey._replace(enabled={method.get("accessor", "") for method in table.values()})
         try:
             aliases = [*_list_aliases(self._session, self._engine, of_group=False)]
             aliases += _list_aliases(self._session, self._engine, of_group=True)
@@ -82,8 +87,26 @@ class ServerDirectory:
     def policy(self, name: str) -> str:
         """See `Directory`."""
         stored = self._stored.policy(name)
-        fields = None if stored and self._restores else self._get(f"{self._namespace}{POLICIES}{name}")
+        fields = None if stored and self._overwrites else self._get(f"{self._namespace}{POLICIES}{name}")
         return str(fields.get("policy", "")) if fields else stored
+
+    def lacks_group(self, identifier: str) -> bool:
+        """See `LiveDirectory`."""
+        return self._lacks(f"{self._engine}group/id/{identifier}")
+
+    def lacks_policy(self, name: str) -> bool:
+        """See `LiveDirectory`. One that the backup lacks, too, has restricted nobody."""
+        if self._restores or not self._stored.policy(name):
+            return False
+        return self._lacks(f"{self._namespace}{POLICIES}{name}")
+
+    def why_hidden(self, alias: Alias) -> str:
+        """See `LiveDirectory`."""
+        folder = f"{self._engine}{'group' if alias.of_group else 'entity'}/id/"
+        return "" if self._get(folder + alias.owner) else f"the token lacks read on {folder}*"
+
+    def _lacks(self, path: str) -> bool:
+        return self._get(path) is None and not self._why_denied(Right(path, "read"))
 
     def _get(self, path: str) -> dict[str, Any] | None:
         if path not in self._read:
@@ -100,7 +123,9 @@ class ServerDirectory:
                 )
 
     def _denied(self, subject: Alias | MfaRule) -> str:
-        right = Right(self._engine + _write_path(subject), "update")
+        return self._why_denied(Right(self._engine + _write_path(subject), "update"))
+
+    def _why_denied(self, right: Right) -> str:
         if right not in self._denials:
             try:
                 self._denials[right] = f"the token lacks {right}" if self._session.lacking([right]) else ""
