@@ -84,6 +84,7 @@ def test_wrong_input_changes_nothing(world, call):
         ({"canaries": ["secret/a"]}, "InvalidConfiguration"),
         ({"canaries": "secret/a"}, "InvalidConfiguration"),
         ({"keys": Keys()}, "InvalidConfiguration"),
+        ({"keys": Keys(unseal_keys=["a key", "another"])}, "InvalidConfiguration"),
         ({"server_binary": Path("/nowhere/bao")}, "DrillServerMissing"),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from os import PathLike
 from pathlib import Path
 
 from bao_backup.api.operation import OnProgress, operation
@@ -61,7 +62,10 @@ def drill(
 
 def _place(file: Path) -> str:
     """The path for a `KeySource`: never the "-" that asks people."""
-    return str(file.absolute()) if str(file) == "-" else absolute_name(file)
+    if not isinstance(file, str | PathLike):
+        why = f"expected the path of a file, not a {type(file).__name__}"
+        raise ConfigurationError("read the unseal keys", why, hint="write the keys into a file, one per line")
+    return str(Path(file).absolute()) if str(file) == "-" else absolute_name(file)
 
 
 def source_of(keys: Keys) -> KeySource:
