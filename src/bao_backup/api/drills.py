@@ -60,12 +60,12 @@ def drill(
         return DRILL.run(order, context)
 
 
-def _place(file: Path) -> str:
+def _place(file: object) -> str:
     """The path for a `KeySource`: never the "-" that asks people."""
     if not isinstance(file, str | PathLike):
         why = f"expected the path of a file, not a {type(file).__name__}"
         raise ConfigurationError("read the unseal keys", why, hint="write the keys into a file, one per line")
-    return str(Path(file).absolute()) if str(file) == "-" else absolute_name(file)
+    return str(Path(file).absolute()) if str(file) == "-" else absolute_name(Path(file))
 
 
 def source_of(keys: Keys) -> KeySource:
