@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from functools import partial
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -36,8 +37,10 @@ class NextBackup:
         self._own = own
         self._open_store = open_store
         self._context = context
-        #: The proposal, if the target has answered.
+        #: The proposal, if a target has answered.
         self._proposal: Proposal | None = None
+        #: That target, and the fallbacks after it.
+        self._locations: tuple[BackupLocation, ...] = ()
         self._forecast: tuple[str, ...] = ()
         self.warnings: tuple[str, ...] = ()
 
@@ -46,17 +49,25 @@ class NextBackup:
         if (own := self._own) is None:
             return proposal
 
-        def compare() -> str:
-            newest = find_newest_backup(self._open_store(own.location), own.location.prefix)
+        def compare(location: BackupLocation) -> str:
+            newest = find_newest_backup(self._open_store(location), location.prefix)
             return forecast_loss(newest, proposal, own.drop_percent) if newest else ""
 
-        try:
-            forecast = within(TIMEOUT, compare)
-        except Exception as error:  # noqa: BLE001 - not even a defect here may stop a restore
-            self._context.reporter.report(f"not compared with the cluster's newest backup: {_why(error)}")
-            return proposal
-        self._proposal, self._forecast = proposal, (forecast,) if forecast else ()
-        return replace(proposal, warnings=(*proposal.warnings, *self._forecast))
+        # The next backup goes to the first target that answers.
+        locations = (own.location, *own.fallbacks)
+        for index, location in enumerate(locations):
+            try:
+                forecast = within(TIMEOUT, partial(compare, location))
+            except Exception as error:  # noqa: BLE001 - not even a defect here may stop a restore
+                where = " in a fallback target" if index else ""
+                self._context.reporter.report(
+                    f"not compared with the cluster's newest backup{where}: {_why(error)}"
+                )
+                continue
+            self._proposal, self._locations = proposal, locations[index:]
+            self._forecast = (forecast,) if forecast else ()
+            return replace(proposal, warnings=(*proposal.warnings, *self._forecast))
+        return proposal
 
     @contextmanager
     def recording(self, hold: Callable[[], AbstractContextManager[None]]) -> Iterator[None]:
@@ -74,21 +85,23 @@ class NextBackup:
         if own is None or proposal is None:
             return
 
-        def write() -> None:
-            store = self._open_store(own.location)
+        def write(location: BackupLocation) -> None:
+            store = self._open_store(location)
             # A backup may have run while a person read the proposal.
-            if newest := find_newest_backup(store, own.location.prefix):
+            if newest := find_newest_backup(store, location.prefix):
                 record_restore(store, newest, proposal, self._context.clock.now(), signing_key_of(own))
 
         self.warnings = self._forecast
-        try:
-            within(TIMEOUT, write)
-        except Exception as error:  # noqa: BLE001 - the server has the backup
-            unrecorded = f"the restore was not recorded in the cluster's target: {_why(error)}"
-            if self._forecast:
-                self.warnings += (f"that finding will not name this restore as its cause; {unrecorded}",)
-            else:
-                self._context.reporter.report(unrecorded)
+        for index, location in enumerate(self._locations):
+            try:
+                within(TIMEOUT, partial(write, location))
+            except Exception as error:  # noqa: BLE001 - the server has the backup
+                where = "a fallback target" if index else "the cluster's target"
+                unrecorded = f"the restore was not recorded in {where}: {_why(error)}"
+                if self._forecast and not index:
+                    self.warnings += (f"that finding will not name this restore as its cause; {unrecorded}",)
+                else:
+                    self._context.reporter.report(unrecorded)
 
 
 def _why(error: Exception) -> str:

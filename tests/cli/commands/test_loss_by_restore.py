@@ -76,6 +76,23 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
     assert cause in " ".join(command("show", name).out.split())
 
 
+@pytest.mark.parametrize("down", ["after the restore", "before it"])
+def test_the_restore_is_named_where_a_fallback_takes_the_next_backup(story, command, world, down):
+    """The disaster that calls for a restore may have taken the primary target, too."""
+    (spare := world.folder / "spare").mkdir()
+    target = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(spare)}}
+    world.configure(world.document(secondaryTargets=[target]))
+    assert command("copy", "--into", "spare").code == 0
+    story.back_up()  # of the backups of one second, the last copied one counts as the newest
+    if down == "before it":
+        world.target.rename(world.folder / "disk")
+    assert FORECAST in story.restore("--key", story.before, "--target-name", "spare").err
+    if down == "after the restore":
+        world.target.rename(world.folder / "disk")
+    result = story.back_up().json
+    assert (result["target"], AFTER_RESTORE in result["loss"]) == ("spare", True)
+
+
 @pytest.mark.parametrize("safety_backup", [True, False])
 def test_a_restore_by_the_api(story, world, server, safety_backup):
     """Its proposal has the warning. Like a Job, it finds the cluster's folder without a document."""

@@ -34,6 +34,7 @@ from bao_backup.core.restore.settings import (
     OtherSource,
     OwnBackups,
     RestoreSettings,
+    fallbacks_among,
 )
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_at
@@ -245,6 +246,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
             ),
             drop_percent=primary.inventory_drop_percent,
             signing_key=signing_file_of(primary),
+            fallbacks=fallbacks_among(_other_sources(written, primary, secrets)),
         ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=deadline_of(choice).total_seconds(),

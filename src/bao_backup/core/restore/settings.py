@@ -6,7 +6,7 @@ No secret is in any of them: only paths of the files that hold it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
@@ -47,6 +47,11 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return self.fallback or self.location.target.provider.facts.remote
 
 
+def fallbacks_among(sources: Iterable[OtherSource]) -> tuple[BackupLocation, ...]:
+    """The locations of the fallback targets."""
+    return tuple(source.location for source in sources if source.fallback)
+
+
 class OwnBackups(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Where the overwritten cluster's next backup will go, and how its run judges it."""
 
@@ -55,6 +60,8 @@ class OwnBackups(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     drop_percent: int = DEFAULT_DROP_PERCENT
     #: The file with the key that signs statements. Empty: they are not signed.
     signing_key: str = ""
+    #: Where it goes while `location` is down. Each of them compares a backup with its own predecessor.
+    fallbacks: tuple[BackupLocation, ...] = ()
 
 
 class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -120,7 +127,10 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         place = self.safety or self.source
         if self.own or place is None or place.prefix.split("/")[-2:] != [self.namespace, self.name]:
             return self.own
-        return OwnBackups(location=place, signing_key=self.signing_key)
+        # The other sources are those of the backup's cluster, which may be another one.
+        same = self.source and (self.source.target, self.source.prefix) == (place.target, place.prefix)
+        fallbacks = fallbacks_among(self.other_sources) if same else ()
+        return OwnBackups(location=place, signing_key=self.signing_key, fallbacks=fallbacks)
 
 
 def to_environment(settings: RestoreSettings) -> dict[str, str]:
