@@ -273,12 +273,46 @@ def test_repaired_damage_ends_with_the_next_backup(crontab, line, code):
     assert crontab.heard.count(("resolved", code, PRIMARY)) == 1
 
 
+@pytest.mark.parametrize(("line", "code"), [("scrub", "ScrubFailed"), ("verify --all", "VerifyFailed")])
+def test_an_unmounted_disk_repairs_no_damage(crontab, line, code):
+    """The job passes on the backups in the empty mount point."""
+    crontab.damage()
+    assert crontab.run(*line.split()) == 6
+    crontab.unmount(PRIMARY)
+    crontab.create(PRIMARY)
+    crontab.run("backup")
+    assert crontab.run(*line.split()) == 0
+    crontab.expect(code, PRIMARY, true=True)
+    crontab.mount(PRIMARY)
+    crontab.backup()
+    crontab.expect(code, PRIMARY, true=True)
+    crontab.repair()
+    crontab.backup()
+    assert crontab.believes == {}
+
+
+@pytest.mark.parametrize("line", ["backup", "copy --into offsite"])
+def test_a_copy_that_leaves_the_damage_out_is_no_all_clear(crontab, line):
+    """Only the first copy reads the damaged original. The later ones pass without it."""
+    crontab.backup()
+    flip(original := min(crontab.folder(PRIMARY).rglob("*.snap")), -20)
+    for copy in crontab.folder(OFFSITE).rglob(f"{original.name}*"):
+        copy.unlink()
+    for job in (line, line, "backup"):
+        crontab.run(*job.split())
+        crontab.expect("CopyFailed", OFFSITE, true=True)
+    assert crontab.command("copy", "--target-name", SPARE, "--into", "primary").code == 0
+    crontab.run("backup")
+    assert crontab.believes == {}
+
+
 def test_damage_is_told_of_its_own_target(crontab):
     """The next backup repairs a copy."""
     flip(min(crontab.folder(OFFSITE).rglob("*.snap")), -20)
     assert crontab.run("verify", "--all") == 6
     ((key, notice),) = crontab.believes.items()
     assert (key, "--target-name offsite" in notice["remedy"]) == (("VerifyFailed", OFFSITE), True)
+    assert notice["remedy"].index("if another target has a copy") < notice["remedy"].index("discard")
     crontab.backup()
     assert crontab.believes == {}
 

@@ -312,14 +312,49 @@ def damage_in_a_secondary_target(person):
 
 
 @scenario(Code.SCRUB_FAILED)
+def a_bad_copy_of_a_backup_that_only_a_third_target_has(person):
+    """It is repaired from there, not discarded."""
+    backup = {"secondaryTargets": [person.secondary(), person.secondary("third")]}
+    person.configure(**backup)
+    key = person.back_up()
+    person.back_up()
+    damage(copy := person.site.store.with_name("offsite") / key)
+    for file in person.site.store.glob(f"{key}*"):
+        file.unlink()
+    person.fail_once("scrub", {"everyDays": 1}, **backup)
+    person.follow("copy", "copy", "discard", "trigger", skip={"discard"})
+    assert copy.read_bytes() == (person.site.store.with_name("third") / key).read_bytes()
+
+
+@scenario(Code.SCRUB_FAILED)
 def damage_without_a_copy(person):
     """A backup alone does not end it."""
     scrub_finds(person, damage, copies=False)
-    failed = person.site.status().scrub.last.name
-    person.trigger()
-    person.site.until("the repeat", lambda: person.site.status().scrub.last.name != failed)
-    assert person.site.status().scrub.last.outcome == "Failed"
+    assert repeated(person, lambda status: status.scrub).outcome == "Failed"
     person.follow("discard", "trigger", answers=["--yes"])
+
+
+@scenario(Code.SCRUB_FAILED)
+def damage_on_a_disk_that_is_unmounted(person):
+    """A scrub of the backups in the empty mount point does not end it."""
+    scrub_finds(person, damage)
+    assert repeated(person, lambda status: status.scrub).outcome == "Failed"
+    store = person.site.store
+    disk = store.rename(store.with_name("disk"))
+    store.mkdir()
+    assert repeated(person, lambda status: status.scrub).outcome == "Passed"
+    assert person.site.status().condition("BackupsVerified").status == "False"
+    store.rename(store.with_name("mount-point"))
+    disk.rename(store)
+    person.follow("copy", "discard", "trigger", skip={"discard"})
+
+
+def repeated(person, work_in):
+    """Trigger a backup. Returns the run of the failed work that follows it."""
+    failed = work_in(person.site.status()).last.name
+    person.trigger()
+    person.site.until("the repeat", lambda: work_in(person.site.status()).last.name != failed)
+    return work_in(person.site.status()).last
 
 
 @scenario(Code.VERIFY_FAILED)
@@ -368,6 +403,8 @@ def a_damaged_original(person):
     person.serve()
     person.trigger()
     person.hear()
+    assert repeated(person, lambda status: status.secondary_targets[0].copy).outcome == "Passed"
+    assert person.site.status().condition("BackupsCopied-offsite").status == "False"
     person.follow("discard", "trigger", answers=["--yes"])
 
 

@@ -95,7 +95,7 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
 
     from bao_backup.adapters.system import SystemClock
     from bao_backup.cli.remedies import RemedyCompleter
-    from bao_backup.flows.notify.one_run import RunNotifications
+    from bao_backup.flows.notify.one_run import RunNotifications, found_primary_emptied
 
     def warn(error: BaoBackupError) -> None:
         print_message(f"warning: {error.message}")
@@ -121,6 +121,8 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
     finally:
         if _RESULT in meta:
             run_report = _report_of(name, options, meta[_RESULT], *meta.get(_TARGETS, (None, None)))
+            if name != "backup" and found_primary_emptied(_job_of("backup", {"source": source}, notify)):
+                run_report = run_report._replace(primary_emptied=True)
             cluster, chosen = _cluster_of(name, source, meta[_RESULT])
             notifications.end(run_report, cluster, chosen, RemedyCompleter.of_command(source.config))
             if name == "backup":

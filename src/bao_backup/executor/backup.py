@@ -30,7 +30,7 @@ from bao_backup.executor.retention import apply_retention
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
 from bao_backup.flows.catalog.inventory_watch import InventoryWatch
-from bao_backup.flows.catalog.last_checks import last_drill, last_verification
+from bao_backup.flows.catalog.last_checks import PassedDrill, last_drill, last_verification
 from bao_backup.flows.catalog.sharing import describe_sharing
 from bao_backup.flows.catalog.unmanaged import find_after_change
 from bao_backup.flows.run_context import RunContext
@@ -234,7 +234,8 @@ def _finish(
         forked=forked,
         encryption_stopped=stopped,
         last_verified=verified,
-        last_drilled=drilled,
+        last_drilled=drilled.time if drilled else None,
+        last_drill_level=drilled.level if drilled else "",
         damaged=damaged,
         holdings=holdings if backups else None,
         location=store.location,
@@ -248,7 +249,7 @@ def _find_last_checks(
     backups: Sequence[StoredBackup],
     trusted: Sequence[PublicKey],
     now: datetime,
-) -> tuple[datetime | None, datetime | None]:
+) -> tuple[datetime | None, PassedDrill | None]:
     """When a backup was last verified, and drilled. So a manager learns of checks that it did not start."""
     full = receipt.verification.level is VerifyLevel.FULL
     verified = receipt.verification.time if full else last_verification(store, backups, trusted, now)

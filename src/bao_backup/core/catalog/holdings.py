@@ -48,6 +48,11 @@ class KnownHoldings(Value, frozen=True, kw_only=True):
         return f"{where} held backups up to {time_in_words(self.newest)}, and all of them are gone"
 
 
+def is_primary_emptied(known: Sequence[KnownHoldings]) -> bool:
+    """Whether the primary target has lost its earlier backups."""
+    return any(entry.lost_at and not entry.target for entry in known)
+
+
 def holdings_of(
     location: str, prefix: str, backups: Sequence[StoredBackup], *, was_empty: bool, by_slot: bool = False
 ) -> Holdings:

@@ -86,20 +86,29 @@ def remedy_of_damage(message: str, target: str = "", others: Sequence[str] | Non
     """
     name = backup_named_in(message)
     discard = f"remove it: bao-backup discard {name}"
+    into, sources = target or PRIMARY, [other for other in others or () if other != target]
+    picked = f" --target-name {target}" if target else ""
+    ask = f"if another target has a copy, bao-backup verify {name}{picked} says how to repair it"
     if target:
         repair = f"repair it in the target {target}: bao-backup copy --into {target}"
-        return f"{repair}; if that leaves it out, {discard} --target-name {target}"
-    if others is None:
-        repair = f"if another target has a copy, bao-backup verify {name} says how to repair it"
-        return f"{repair}; otherwise {discard}"
-    if not others:
+        # The original may be bad, too, while a third target has a good copy.
+        if others is None:
+            return f"{repair}; if that leaves it out: {ask}; otherwise {discard}{picked}"
+        if not sources:
+            return f"{repair}; if that leaves it out, {discard}{picked}"
+        repair += "; if that leaves it out, use another copy"
+    elif others is None:
+        return f"{ask}; otherwise {discard}"
+    elif not sources:
         return f"no other target has a copy, so {discard}"
+    else:
+        repair = "repair it in the primary target"
     # One slot only: `latest` trusts all that a copy brings into the primary target.
     parsed = parse_key(name, "")
     slot = f"{parsed.taken:%Y-%m-%dT%H:%M:%SZ}" if parsed else "TIME"
-    copy = f"bao-backup copy --target-name {others[0]} --into {PRIMARY} --since {slot} --until {slot}"
-    also = f", or likewise from {' or '.join(others[1:])}" if others[1:] else ""
-    return f"repair it in the primary target: {copy}{also}; if no copy is good, {discard}"
+    copy = f"bao-backup copy --target-name {sources[0]} --into {into} --since {slot} --until {slot}"
+    also = f", or likewise from {' or '.join(sources[1:])}" if sources[1:] else ""
+    return f"{repair}: {copy}{also}; if no copy is good, {discard}{picked}"
 
 
 def backup_named_in(message: str) -> str:

@@ -75,6 +75,8 @@ class JobNotes(Value, frozen=True, kw_only=True):
     holdings: tuple[KnownHoldings, ...] = ()
     #: The failing targets in which it found damage -> whether the store has a record of that.
     damage: dict[str, bool] = msgspec.field(default_factory=dict)
+    #: Why its last drill failed. Empty if it passed.
+    drill_failure: str = ""
 
 
 class Notes(Value, frozen=True, kw_only=True):

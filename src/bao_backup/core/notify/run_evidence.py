@@ -2,19 +2,36 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from datetime import datetime
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.holdings import follow_holdings
-from bao_backup.core.errors.drill import DAMAGE
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.catalog.holdings import KnownHoldings, follow_holdings, is_primary_emptied
+from bao_backup.core.drill.result import DrillLevel
+from bao_backup.core.errors import keys
+from bao_backup.core.errors.drill import CanaryError, MountsNotServedError
 from bao_backup.core.health.evidence import Absence
 from bao_backup.core.health.finding import Code
 from bao_backup.core.notify.ledger import JobNotes
 from bao_backup.core.notify.runs import FAILURES, RunReport
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.run.repairs import DAMAGED_OR_LOST, misses_damage
+
+_OF_UNSEALING = (
+    keys.KeysUnusableError,
+    keys.KeysRefusedError,
+    keys.KeyServiceError,
+    keys.SealUnsupportedError,
+    keys.ArchiveForgedError,
+    keys.RecordsUnreadableError,
+    MountsNotServedError,
+)
+#: Why a drill failed -> the levels of the drills that test this. A drill without keys tests none of them.
+_LEVELS_THAT_TEST = {
+    **{error.reason: {DrillLevel.UNSEALED, DrillLevel.ANSWERED} for error in _OF_UNSEALING},
+    **{error.reason: {DrillLevel.ANSWERED} for error in (CanaryError, keys.SecretNotInBackupError)},
+}
 
 
 def notes_after(notes: JobNotes, run: RunReport, failed_before: Collection[str]) -> JobNotes:
@@ -28,11 +45,20 @@ def notes_after(notes: JobNotes, run: RunReport, failed_before: Collection[str])
         holdings = follow_holdings(
             holdings, target, result.holdings, result.finished, after_failure=target in failed_before
         )
-        if result.succeeded:
-            damage.pop(target, None)
-        elif result.reason in {*DAMAGE, ObjectNotFoundError.reason}:
+        if result.reason in DAMAGED_OR_LOST:
             damage[target] = bool(result.damaged)
-    return replace(notes, holdings=holdings, damage=damage)
+        elif result.succeeded and not _misses_damage(run, target, result, holdings):
+            damage.pop(target, None)
+    drill_failure = run.result.reason if run.command == "drill" and run.result.exit_code else ""
+    return replace(notes, holdings=holdings, damage=damage, drill_failure=drill_failure)
+
+
+def _misses_damage(run: RunReport, target: str, result: Result, holdings: Sequence[KnownHoldings]) -> bool:
+    if run.command == "backup":
+        return target != run.holder and misses_damage(result, emptied=is_primary_emptied(holdings))
+    reads_primary = run.command == "copy" or (run.command in {"scrub", "verify"} and not target)
+    emptied = reads_primary and run.primary_emptied
+    return _found_nothing(run.command, result) or misses_damage(result, emptied=emptied)
 
 
 def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of_job: JobNotes) -> bool:
@@ -47,27 +73,30 @@ def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of
 
     match code:
         case Code.DRILL_FAILED:
-            return passed_since(result.last_drilled)
+            levels = _LEVELS_THAT_TEST.get(of_job.drill_failure)
+            return passed_since(result.last_drilled) and (levels is None or result.last_drill_level in levels)
         case Code.SCRUB_FAILED | Code.VERIFY_FAILED:
             # Damage without a record is in no listing, repaired or not.
             return result.damaged == 0 and of_job.damage.get(target, passed_since(result.last_verified))
         case Code.COPY_FAILED:
-            return target != run.holder
+            missed = target in of_job.damage and misses_damage(result, emptied=run.primary_emptied)
+            return target != run.holder and not missed
         case _:
             return False
 
 
-def absence_after(run: RunReport, code: str, subject: str) -> Absence:
-    """Why the run lacks a finding that an earlier run of the same job had."""
+def absence_after(run: RunReport, code: str, subject: str, notes: JobNotes) -> Absence:
+    """Why the run lacks a finding that an earlier run of the same job had. `notes` include this run."""
     if code == Code.CREDENTIAL_EXPIRING:  # its subject is no target
         return _repaired_if(_has_listed(run, run.picked))
     if subject and run.covered is not None and subject not in run.covered:
         return Absence.UNWATCHED
+    damaged = subject in notes.damage and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.COPY_FAILED}
     if code == FAILURES[run.command]:
-        return _repaired_if(_has_worked(run, subject))
+        return _repaired_if(_has_worked(run, subject) and not damaged)
     target = subject or run.picked
     result = run.tried.get(target)
-    if result is None or not result.succeeded:
+    if result is None or not result.succeeded or damaged:
         return Absence.UNKNOWN
     if code == Code.RETENTION_FAILED and target == run.holder and result.retention is None:
         return Absence.UNWATCHED

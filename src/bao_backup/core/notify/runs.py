@@ -37,6 +37,8 @@ class RunReport(NamedTuple):
     covered: Collection[str] | None = None
     #: The target that the options picked.
     picked: str = ""
+    #: Whether the backup job has found that the primary target lost its earlier backups.
+    primary_emptied: bool = False
 
     @property
     def holder(self) -> str:

@@ -92,11 +92,15 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: For a backup and a scrub: the last checks that a stored backup passed, as far as the run knows.
     last_verified: Moment | None = None
     last_drilled: Moment | None = None
+    #: For a backup: how far that drill came, as a `DrillLevel`.
+    last_drill_level: str = ""
     #: For a backup: its store, and how many backups the cluster's folder has after retention. 0: unknown.
     location: str = ""
     stored: int = 0
     #: For a backup and a copy: how many backups in its target are damaged or lost. None: unknown.
     damaged: int | None = None
+    #: For a copy: how many backups it left out because the original is damaged or lost.
+    left_out: int = 0
     #: For a backup and a copy: the cluster's backups in its target, before retention. None: unknown.
     holdings: Holdings | None = None
     #: For a backup from cron: the fallback target that has it, and the targets that failed.

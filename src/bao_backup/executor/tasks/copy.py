@@ -292,7 +292,11 @@ def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
             warnings=done.warnings,
         )
     return msgspec.structs.replace(
-        result, **done.holds._asdict(), damaged=done.damaged, holdings=done.holdings
+        result,
+        **done.holds._asdict(),
+        damaged=done.damaged,
+        left_out=sum(route.broken for route in done.routes),
+        holdings=done.holdings,
     )
 
 

@@ -76,6 +76,8 @@ class RouteOutcome:
     left_out: int
     #: How many were not copied completely, because they are in an archive tier.
     archived: int
+    #: How many of `left_out` are damaged or lost.
+    broken: int
 
 
 def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
@@ -138,7 +140,7 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
             f"left out: {count}, as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
-    return RouteOutcome(verdicts, error, tuple(warnings), len(left_out), len(archived))
+    return RouteOutcome(verdicts, error, tuple(warnings), len(left_out), len(archived), broken)
 
 
 def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:

@@ -77,9 +77,9 @@ def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> R
         finished=finished,
         warnings=warnings,
     )
-    return replace(
-        result, last_verified=outcome.last_verified, stored=outcome.stored, damaged=outcome.recorded_damage
-    )
+    # With `damaged`, a manager tells an empty target from an older executor that counts nothing.
+    damaged = outcome.recorded_damage if outcome.stored or result.exit_code else 0
+    return replace(result, last_verified=outcome.last_verified, stored=outcome.stored, damaged=damaged)
 
 
 def summary_of(outcome: ScrubOutcome) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
+from typing import NamedTuple, TypeVar
 
 from bao_backup.core.catalog.attestation import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
@@ -17,6 +18,14 @@ from bao_backup.flows.catalog.read import Readable
 
 #: At most so many statements are read, the newest first.
 _TRIED = 5
+T = TypeVar("T")
+
+
+class PassedDrill(NamedTuple):
+    """When a drill passed, and how far it came."""
+
+    time: datetime
+    level: str
 
 
 def last_verification(
@@ -24,15 +33,21 @@ def last_verification(
 ) -> datetime | None:
     """The time of the newest `verified` that counts. None if none is known."""
     names = _newest(backups, AttestationKind.VERIFIED, now)
-    return _first(names, lambda name: bool(read_statement(store, name, ReadBackup, trusted)))
+    return _first(
+        names, lambda name: name.moment if read_statement(store, name, ReadBackup, trusted) else None
+    )
 
 
 def last_drill(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
-) -> datetime | None:
-    """The time of the newest drill that passed, and counts. None if none is known."""
-    names = _newest(backups, AttestationKind.DRILLED, now)
-    return _first(names, lambda name: read_statement(store, name, DrilledBackup, trusted).predicate.passed)
+) -> PassedDrill | None:
+    """The newest drill that passed, and counts. None if none is known."""
+
+    def read(name: AttestationName) -> PassedDrill | None:
+        drill = read_statement(store, name, DrilledBackup, trusted).predicate
+        return PassedDrill(name.moment, drill.level) if drill.passed else None
+
+    return _first(_newest(backups, AttestationKind.DRILLED, now), read)
 
 
 def _newest(backups: Iterable[StoredBackup], kind: AttestationKind, now: datetime) -> list[AttestationName]:
@@ -40,12 +55,12 @@ def _newest(backups: Iterable[StoredBackup], kind: AttestationKind, now: datetim
     return [name for name in reversed(named_statements(keys, {kind})) if name.moment <= now][:_TRIED]
 
 
-def _first(names: Iterable[AttestationName], counts: Callable[[AttestationName], bool]) -> datetime | None:
+def _first(names: Iterable[AttestationName], read: Callable[[AttestationName], T | None]) -> T | None:
     for name in names:
         try:
             with suppress(VerificationError):
-                if counts(name):
-                    return name.moment
+                if (found := read(name)) is not None:
+                    return found
         except StorageError as error:
             if error.transient:
                 break  # not knowing ends no finding

@@ -11,6 +11,7 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.holdings import is_primary_emptied
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.backups import loss_findings
 from bao_backup.core.health.finding import Code, CompleteCommands, as_written, with_commands
@@ -118,6 +119,7 @@ class RunNotifications:
         if not self._names or self._ledger.job is None or not run.result.succeeded:
             return
         emptied = {known.target for known in self._ledger.job.holdings if known.lost_at}
+        run = run._replace(primary_emptied="" in emptied)
         for store in others:
             ledger = SavedLedger(store, lambda _error: None)  # its own job reports that
             ledger.sync()
@@ -173,7 +175,7 @@ class RunNotifications:
     def _ending(self, key: Key, run: RunReport, cluster: str) -> State | None:
         if cluster and key.cluster not in {"", cluster}:  # it was renamed
             return State.REMOVED if run.result.succeeded else None
-        return ENDINGS[absence_after(run, key.code, self._target_of(key))]
+        return ENDINGS[absence_after(run, key.code, self._target_of(key), self._ledger.job or JobNotes())]
 
     def _tell(self, current: Mapping[Key, Open]) -> tuple[Notice, ...]:
         """Send each receiver what it is owed. Returns why the ping must fail, if findings reach nobody."""
@@ -222,6 +224,13 @@ class RunNotifications:
             else:
                 return True
         return False
+
+
+def found_primary_emptied(backup: Job) -> bool:
+    """Whether this backup job has found that the primary target lost its earlier backups."""
+    ledger = SavedLedger(backup.store, lambda _error: None)  # its own job reports that
+    ledger.sync()
+    return ledger.job is not None and is_primary_emptied(ledger.job.holdings)
 
 
 def _at_once(calls: Iterable[Callable[[], object]]) -> None:

@@ -12,18 +12,15 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.holdings import is_primary_emptied
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.secondary import COPY
 from bao_backup.core.documents.status import Attempt, UpkeepStatus
-from bao_backup.core.errors.drill import DAMAGE
-from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.reconcile.backup.holds import has_hold
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, kinds_of
 from bao_backup.core.run.outcome import Result
-
-#: The failures whose cause a listing shows.
-_DAMAGED_OR_LOST = DAMAGE | {ObjectNotFoundError.reason}
+from bao_backup.core.run.repairs import DAMAGED_OR_LOST, misses_damage
 
 
 def repeat_after_backup(current: Round, attempt: Attempt, result: Result) -> None:
@@ -47,6 +44,14 @@ def repeat_after_copy(current: Round, target: str, result: Result) -> None:
             _make_due(current, kind)
 
 
+def failure_stands(current: Round, kind: Upkeep, result: Result) -> bool:
+    """Whether the work has passed without showing that its last failure is over."""
+    failure = _failure_of(current, kind)
+    if kind.task is Task.SCRUB and (result.stored, result.damaged) == (0, 0):
+        return failure not in {"", "Overdue"}
+    return failure in DAMAGED_OR_LOST and misses_damage(result, emptied=_reads_emptied(current, kind))
+
+
 def _failure_of(current: Round, kind: Upkeep) -> str:
     """The reason of the work's condition, if that is false. Otherwise empty."""
     condition = current.status.condition(kind.condition)
@@ -56,7 +61,14 @@ def _failure_of(current: Round, kind: Upkeep) -> str:
 def _is_repaired(current: Round, kind: Upkeep, listed: str, result: Result) -> bool:
     """Whether the work found damage in the target that this run `listed`, and none is left there."""
     reads = "" if kind.task is Task.COPY else kind.target
-    return reads == listed and result.damaged == 0 and _failure_of(current, kind) in _DAMAGED_OR_LOST
+    clean = reads == listed and result.damaged == 0 and not _reads_emptied(current, kind)
+    return clean and _failure_of(current, kind) in DAMAGED_OR_LOST
+
+
+def _reads_emptied(current: Round, kind: Upkeep) -> bool:
+    """Whether the work scrubs or copies the primary target, and that has lost its earlier backups."""
+    reads_primary = kind.task is Task.COPY or (kind.task is Task.SCRUB and not kind.target)
+    return reads_primary and is_primary_emptied(current.status.holdings)
 
 
 def _has_passed_since(current: Round, kind: Upkeep, result: Result) -> bool:
@@ -67,7 +79,7 @@ def _has_passed_since(current: Round, kind: Upkeep, result: Result) -> bool:
     passed: datetime | None = None
     if kind.task is Task.DRILL:
         passed = result.last_drilled
-    elif kind.task is Task.SCRUB and failure not in _DAMAGED_OR_LOST:
+    elif kind.task is Task.SCRUB and failure not in DAMAGED_OR_LOST:
         passed = result.last_verified
     # With `verify: Full`, each backup reports its own reading.
     return passed is not None and last.finished_at < passed <= result.started

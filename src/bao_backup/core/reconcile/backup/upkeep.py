@@ -20,7 +20,7 @@ from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.holds import forget_holds, record_holds_of_copy
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.other_operator import restore_hold
-from bao_backup.core.reconcile.backup.repeats import repeat_after_copy
+from bao_backup.core.reconcile.backup.repeats import failure_stands, repeat_after_copy
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_checks, record_holdings, record_warnings
 from bao_backup.core.reconcile.backup.upkeep_table import Upkeep, UpkeepSpec, kinds_of
@@ -260,7 +260,8 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         record_checks(current, result)
     if result.succeeded:
         holds = "Unknown" if result.reason == NOTHING_READ else "True"
-        current.set_condition(kind.condition, holds, result.reason, result.message, since=result.finished)
+        if not failure_stands(current, kind, result):
+            current.set_condition(kind.condition, holds, result.reason, result.message, since=result.finished)
         current.report(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
         if kind.task is Task.DRILL:
             seconds = result.recovery_seconds

@@ -1,0 +1,21 @@
+"""Whether work that passed has looked where its predecessor found damage. Cron and the managers ask here."""
+
+from __future__ import annotations
+
+from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.run.outcome import Result
+
+#: The failures whose cause a listing shows.
+DAMAGED_OR_LOST = DAMAGE | {ObjectNotFoundError.reason}
+
+
+def misses_damage(result: Result, *, emptied: bool) -> bool:
+    """Whether the run may have passed only because it did not read the damaged backup.
+
+    Args:
+        result: of a run that passed.
+        emptied: whether it read a primary target that has lost its earlier backups, as an unmounted disk
+            has. A secondary target is refilled by the next copy, so its scrub counts.
+    """
+    return emptied or result.left_out > 0
