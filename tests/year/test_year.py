@@ -129,7 +129,7 @@ def rot(year, day):
 
 def failed_drill(year, day):
     """The drill of the next month fails. That night somebody discards the backup, and drills another."""
-    first, second = [each for each in range(day, day + 63) if (MIDNIGHT + each * DAY).day == 1][:2]
+    first = next(each for each in range(day, day + 32) if (MIDNIGHT + each * DAY).day == 1)
     year.until(first)
     # The two servers in between show that an empty snapshot loads. `discard` repeats the drill.
     year.servers.failing = [True, False, False, True] * 2
@@ -145,7 +145,8 @@ def failed_drill(year, day):
     year.drills.append((key, year.now(), False))
     year.bad.add(key)
     assert year.drill(year.selected.find("latest").key).succeeded
-    return [("DrillFailed", first, second)]
+    # The next backup sees that drill, and the manager repeats its own.
+    return [("DrillFailed", first, first + 1)]
 
 
 def loss(year, day):

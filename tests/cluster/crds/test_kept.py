@@ -16,6 +16,7 @@ from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.kubernetes.existing_documents import sample_documents
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.catalog.holdings import KnownHoldings
 from bao_backup.core.documents.status import (
     ActiveUpkeep,
     Attempt,
@@ -157,6 +158,7 @@ OUR_STATUS = BackupStatus(
     last_failure_time=MOMENT,
     last_successful_backup=GOOD,
     last_primary_backup=GOOD,
+    holdings=(KnownHoldings(target="offsite", folder="0123abcd", newest=MOMENT, lost_at=MOMENT),),
     secondary_targets=(TargetStatus(name="offsite", copy=UPKEEP, scrub=UPKEEP, prune=UPKEEP),),
     latest_snapshot=LatestSnapshot(digest="sha256:" + "0" * 64, cluster_id="c", version="2.7.2", size=1),
     last_handled_manual_trigger="a",

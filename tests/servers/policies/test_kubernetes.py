@@ -51,7 +51,7 @@ def test_the_commands_for_tokens_of_accounts(
     if method == "kubernetes":
         # That line is for a server in a pod, which knows its CA and has a token of its own.
         lines = script.split("\n")
-        script = "\n".join(line for line in lines if not line.startswith(f"bao write auth/{mount}/config "))
+        script = "\n".join(line for line in lines if f"bao write auth/{mount}/config " not in line)
         assert len(script.split("\n")) == len(lines) - 1
     printed.paste(script, tmp_path / "pasted")
     if method == "kubernetes":

@@ -65,15 +65,15 @@ def test_settings_whose_own_fields_are_unset(site, other):
     cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": ISSUER.certificate}
     configs = {"cert": {"disable_binding": True, "role_cache_size": 200}, "kubernetes": cluster}
     for kind, config in configs.items():
-        site.ask("PUT", f"sys/auth/{kind}", {"type": kind})
-        site.ask("PUT", f"auth/{kind}/config", config)
+        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
+        site.ask("PUT", f"auth/by-{kind}/config", config)
     site.back_up()
 
     for kind in configs:
         for action in ("create", "unchanged"):
-            done, _ = migrate(site, other, f"auth/{kind}/")
-            assert (done.code, done.plan[f"auth/{kind}/config"]) == (0, action), done.err
-    assert other.read("auth/cert/config")["disable_binding"]
+            done, _ = migrate(site, other, f"auth/by-{kind}/")
+            assert (done.code, done.plan[f"auth/by-{kind}/config"]) == (0, action), done.err
+    assert other.read("auth/by-cert/config")["disable_binding"]
 
 
 def test_a_mount_is_filled_without_tuning_that_the_server_lacks(site, other):

@@ -19,7 +19,7 @@ def test_a_plan_is_the_same_with_pages_of_one(site):
     for path, kind in {"ca": "pki", "hosts": "ssh", "cards": "transit", "db": "database"}.items():
         site.ask("PUT", f"sys/mounts/{path}", {"type": kind})
     for kind in ("approle", "jwt", "cert", "kubernetes"):
-        site.ask("PUT", f"sys/auth/{kind}", {"type": kind})
+        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
     for name in NAMES:
         root(site, name)
         site.ask("PUT", f"hosts/issuers/import/{name}", {"key_type": "ed25519"})
@@ -36,21 +36,21 @@ def test_a_plan_is_the_same_with_pages_of_one(site):
         | {"connection_url": "postgresql://127.0.0.1:9/none"},
         "hosts/roles/": {"key_type": "otp", "default_user": "ada"},
         "sys/policies/acl/paged-": {"policy": "# none"},
-        "auth/approle/role/": {"token_ttl": 60},
-        "auth/jwt/role/": {"role_type": "jwt", "user_claim": "sub", "bound_subject": "me"},
-        "auth/kubernetes/role/": {
+        "auth/by-approle/role/": {"token_ttl": 60},
+        "auth/by-jwt/role/": {"role_type": "jwt", "user_claim": "sub", "bound_subject": "me"},
+        "auth/by-kubernetes/role/": {
             "bound_service_account_names": "a",
             "bound_service_account_namespaces": "b",
         },
-        "auth/cert/certs/": {"certificate": certificate},
-        "auth/cert/crls/": {"crl": crl},
+        "auth/by-cert/certs/": {"certificate": certificate},
+        "auth/by-cert/crls/": {"crl": crl},
     }
     for name in NAMES:
         put(site, f"roles/{name}", WEB)
         for folder, body in bodies.items():
             site.ask("PUT", folder + name, body)
     engines = ("one/", "two/", "ca/", "hosts/", "cards/", "db/", "sys/policies/acl/")
-    paths = (*engines, *(f"auth/{kind}/" for kind in ("approle", "jwt", "kubernetes", "cert")))
+    paths = (*engines, *(f"auth/by-{kind}/" for kind in ("approle", "jwt", "kubernetes", "cert")))
 
     def plans():
         return [site.restore(path, "-r", "--enable", "--dry-run", "-o", "json").plan for path in paths]
