@@ -42,5 +42,5 @@ def test_a_session_is_recorded(tmp_path: Path) -> None:
         film = film_of(SESSIONS["session"], place)
     shown = "\n".join(each.text.plain for each in film.shown if each.end is None)
     assert "the leader is https://vault-0.example:8200" in shown
-    assert "1 proven, 0 adopted, 0 failed" in shown
+    assert "1 verified, 0 adopted, 0 failed" in shown
     assert str(tmp_path) not in shown

@@ -14,7 +14,7 @@ from bao_backup.terminal.table import COLOURS, LEAST_TEXT, SHORTENED, Layout, fo
 
 KEY = "default/prod/2026-11-22T02-00-00Z-5c7ad90e.snap"
 COLUMNS = ("TAKEN", "SIZE", "STATE", "KEY")
-ROWS = [("2026-11-22 02:00:00Z", "1.5 KiB", "proven", KEY)]
+ROWS = [("2026-11-22 02:00:00Z", "1.5 KiB", "stored", KEY)]
 LAYOUT = Layout(right=("SIZE",), optional=("TAKEN", "SIZE"))
 
 
@@ -29,20 +29,20 @@ def test_columns_are_left_out_until_the_table_fits() -> None:
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 70))[0].split() == ["SIZE", "STATE", "KEY"]
     assert plain(format_table(COLUMNS, ROWS, LAYOUT, 55)) == [
         "STATE   KEY",
-        f"proven  {KEY}",
+        f"stored  {KEY}",
     ]
 
 
 def test_a_key_that_does_not_fit_becomes_its_short_id() -> None:
     """The columns come back that the key stood for, and a line says how to see it whole."""
     _, row, *note = plain(format_table(COLUMNS, ROWS, LAYOUT, 54))
-    assert row == "2026-11-22 02:00:00Z  1.5 KiB  proven  5c7ad90e"
+    assert row == "2026-11-22 02:00:00Z  1.5 KiB  stored  5c7ad90e"
     assert " ".join(note) == SHORTENED
 
 
 def test_rows_that_cannot_fit_become_blocks() -> None:
     """Nothing is left out then, and the key is whole."""
-    block = ["TAKEN  2026-11-22 02:00:00Z", "SIZE   1.5 KiB", "STATE  proven", f"KEY    {KEY}"]
+    block = ["TAKEN  2026-11-22 02:00:00Z", "SIZE   1.5 KiB", "STATE  stored", f"KEY    {KEY}"]
     assert plain(format_table(COLUMNS, ROWS * 2, LAYOUT, 15)) == [*block, "", *block]
 
 
@@ -58,7 +58,11 @@ def test_any_table_fits_a_usual_terminal(width: int, lengths: list[int]) -> None
 
 def test_every_state_has_a_colour() -> None:
     """Of checks, verifications and restores."""
-    assert {*LineState, *VerifyVerdict, *RestorePhase} - COLOURS.keys() == set()
+    assert {
+        *LineState,
+        *(verdict.label for verdict in VerifyVerdict),
+        *RestorePhase,
+    } - COLOURS.keys() == set()
 
 
 def test_text_is_folded_below_itself() -> None:
@@ -74,7 +78,7 @@ def test_text_is_folded_below_itself() -> None:
 
 def test_a_column_without_text_is_left_out() -> None:
     """On a terminal. A script that reads a pipe always finds the same columns."""
-    rows = [("Proven", ""), ("Proven", "")]
+    rows = [("Copied", ""), ("Copied", "")]
     assert format_table(("VERDICT", "WHY"), rows, Layout(text="WHY"), 80).splitlines()[0] == "VERDICT"
     assert format_table(("VERDICT", "WHY"), rows, Layout(text="WHY")).splitlines()[0] == "VERDICT  WHY"
 
@@ -86,7 +90,7 @@ def test_without_a_terminal_a_row_is_a_line() -> None:
     assert line == f"keep   {text.strip()}"
 
 
-@pytest.mark.parametrize(("state", "colour"), [("proven", "green"), ("Failed", "red"), ("drop", "yellow")])
+@pytest.mark.parametrize(("state", "colour"), [("stored", "green"), ("Failed", "red"), ("drop", "yellow")])
 def test_states_have_colours(state: str, colour: str) -> None:
     """Colours do not count as width: cells stay aligned."""
     rows = [(state, "x"), ("no state", "y")]

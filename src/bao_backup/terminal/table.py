@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import click
 
+from bao_backup.core.catalog.levels import Level
 from bao_backup.core.errors.base import one_line
 
 GAP = "  "
@@ -18,9 +19,9 @@ LEAST_TEXT = 24
 _GOOD, _ATTENTION, _BAD, _NEUTRAL = "green", "yellow", "red", "cyan"
 #: The colours of states. A state has the same colour in every table.
 COLOURS = {
-    **dict.fromkeys(("proven", "pinned", "Proven", "Copied", "Passed", "Ready", "Completed", "keep"), _GOOD),
+    **dict.fromkeys((*Level, "pinned", "Verified", "Copied", "Passed", "Ready", "Completed", "keep"), _GOOD),
     **dict.fromkeys(("yes", "there", "added", "appeared", "undeleted"), _GOOD),
-    **dict.fromkeys(("unproven", "never proven", "misdated", "unsigned", "changed", "deleted"), _ATTENTION),
+    **dict.fromkeys(("unproven", "never opened", "misdated", "unsigned", "changed", "deleted"), _ATTENTION),
     **dict.fromkeys(("NotPermitted", "Blocked", "Suspended", "Removed", "drop", "Warning"), _ATTENTION),
     **dict.fromkeys(("Failed", "Failing", "Unknown", "lost", "no", "removed", "destroyed"), _BAD),
     "not opened": _ATTENTION,

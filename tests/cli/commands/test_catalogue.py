@@ -28,7 +28,7 @@ def test_one_backup(command: Command, world: World) -> None:
     assert answer.err.startswith("1 backup in ")
     (row,) = answer.out.splitlines()[1:]
     assert row.startswith("2026-11-01 02:00:00Z")
-    assert row.endswith(f" B  proven  -      {key}")
+    assert row.endswith(f" B  stored  -      {key}")
 
 
 def test_newest_first_with_what_has_no_receipt(command: Command, world: World) -> None:
@@ -38,7 +38,7 @@ def test_newest_first_with_what_has_no_receipt(command: Command, world: World) -
     (world.target / "default/prod/2026-11-01.snap").write_text("mine")
     rows = command("list").out.splitlines()[1:]
     assert [row.split()[-1] for row in rows] == [new, old]
-    assert [row.split()[-3] for row in rows] == ["proven", "unproven"]
+    assert [row.split()[-3] for row in rows] == ["stored", "unproven"]
 
 
 @pytest.mark.parametrize(("other", "told"), [("id-b", True), ("id-a", False)])
@@ -74,6 +74,7 @@ def test_two_managers_of_one_cluster(command: Command, world: World, slots: int,
     ("options", "days"),
     [
         (["--state", "proven"], [2, 0]),
+        (["--state", "stored"], [2, 0]),
         (["--state", "unproven"], [1]),
         (["--class", ""], [2, 1, 0]),
         (["--class", "pre-upgrade"], []),

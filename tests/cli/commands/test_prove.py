@@ -131,5 +131,5 @@ def test_which_backups_the_proven_keys_open(command: Command, world: World, keys
     assert command("prove", first, "--unseal-keys", str(keys)).code == 0
     states = [row["keys"]["state"] for row in command("list", "--keys", "--output", "json").json]
     assert states == ["Rekeyed", "Covered", "Covered"]
-    assert "not those proven" in command("list", "--keys").out
-    assert "not those proven" in command("show", "latest").out
+    assert "differ from those that opened" in command("list", "--keys").out
+    assert "differ from those that opened" in command("show", "latest").out

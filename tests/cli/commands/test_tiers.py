@@ -94,7 +94,7 @@ def test_verify_does_not_call_an_archived_backup_failed(world, bucket, command, 
     bucket.archive(old + suffix)
     answer = command("verify", "--all")
     assert (answer.code, "Not checked" in answer.out, "Failed" in answer.out) == (5, True, False)
-    assert "1 proven, 0 adopted, 0 failed, 1 not checked" in answer.err
+    assert "1 verified, 0 adopted, 0 failed, 1 not checked" in answer.err
     (found,) = command("verify", old, "--output", "json").json
     assert (found["verdict"], found["reason"]) == ("Failed", "ObjectArchived")
 

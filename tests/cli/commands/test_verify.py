@@ -33,8 +33,8 @@ def test_a_good_one_is_proven(command: Command, world: World) -> None:
     answer = command("verify", "latest")
     assert answer.code == 0
     (row,) = answer.out.splitlines()[1:]
-    assert (row.split()[0], row.split()[-1]) == ("Proven", key)
-    assert "1 proven, 0 adopted, 0 failed" in answer.err
+    assert (row.split()[0], row.split()[-1]) == ("Verified", key)
+    assert "1 verified, 0 adopted, 0 failed" in answer.err
 
 
 def test_quiet_says_nothing(command: Command, world: World) -> None:
@@ -51,11 +51,11 @@ def test_all_goes_on_after_one_that_is_wrong(command: Command, world: World) -> 
     answer = command("verify", "--all")
     assert answer.code == 6
     first, second = answer.out.splitlines()[1:]
-    assert (first.split()[0], first.split()[-1]) == ("Proven", good)
+    assert (first.split()[0], first.split()[-1]) == ("Verified", good)
     assert second.startswith("Failed")
     assert f"prove file://{world.target}/{bad}: " in second
     assert "do not restore from it" in second
-    assert "1 proven, 0 adopted, 1 failed" in answer.err
+    assert "1 verified, 0 adopted, 1 failed" in answer.err
 
 
 def test_what_is_not_what_its_receipt_says(command: Command, world: World) -> None:
@@ -94,7 +94,7 @@ def test_none_to_verify(command: Command) -> None:
     assert "there is no backup" in answer.err
     answer = command("verify", "--unproven")
     assert answer.code == 0
-    assert answer.err == "0 proven, 0 adopted, 0 failed\n"
+    assert answer.err == "0 verified, 0 adopted, 0 failed\n"
 
 
 @pytest.mark.parametrize("selection", ["--class=pre-upgrade", "--since=2099-01-01", "--until=2001-01-01"])

@@ -117,7 +117,7 @@ def test_a_configuration_of_the_environment_gives_way(
         ("list --target s3://b --credentials nowhere.env", "nowhere.env: no such file"),
         ("list --target s3://me:hidden@b", "a user name or a password"),
         ("list --target file:///x --all-clusters --cluster a", "--cluster names one"),
-        ("list --target file:///x --latest --state unproven", "--latest is always a proven backup"),
+        ("list --target file:///x --latest --state unproven", "--latest always selects a stored backup"),
         ("list --target file:///x --since 7x", "how long ago as"),
         ("list --target file:///x --since 1h --until 2h", "--since is after --until; exchange them"),
         ("list --target file:///x --class No", "expected lower-case words"),

@@ -272,7 +272,7 @@ def finish(person: Person) -> None:
     assert "share this folder" not in person.paste(BACK_UP)
     assert len(old.backups()) == 2
     listed = person.run('bao-backup list --target "$TARGET" --cluster "$CLUSTER"')
-    assert listed.count(" proven ") == 2, listed
+    assert listed.count(" stored ") == 2, listed
 
 
 def restart_a_standby(person: Person) -> None:

@@ -15,6 +15,7 @@ from msgspec.structs import asdict
 from bao_backup import __version__
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
+from bao_backup.core.catalog.levels import Level
 from bao_backup.core.catalog.names import is_encrypted, named_statements, receipt_key
 from bao_backup.core.catalog.others import is_backup_key
 from bao_backup.core.catalog.receipt import (
@@ -50,6 +51,11 @@ class VerifyVerdict(StrEnum):
     #: Read here, and stored whole in a second target.
     COPIED = "Copied"
     FAILED = "Failed"
+
+    @property
+    def label(self) -> str:
+        """The verdict in a table. JSON has the value."""
+        return Level.VERIFIED.capitalize() if self is VerifyVerdict.PROVEN else self.value
 
 
 class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):

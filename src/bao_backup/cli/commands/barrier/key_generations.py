@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from bao_backup.cli.selection.target import SelectedBackups
 from bao_backup.core.catalog.backups import KeysState
+from bao_backup.core.catalog.levels import Level
 from bao_backup.core.catalog.opened import OpenedBackup
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectArchivedError
@@ -61,10 +62,10 @@ def keys_in_words(last: OpenedBackup | None, key_generation: str, now: datetime)
     """Whether the last proven keys open a backup of this generation."""
     proof = judge_keys(last, key_generation)
     if proof is None:
-        return "never proven" if key_generation else "-"
+        return f"never {Level.OPENED}" if key_generation else "-"
     when = age_in_words(proof.time, now)
     return {
-        KeysState.COVERED: f"proven {when}",
-        KeysState.REKEYED: f"not those proven {when}",
+        KeysState.COVERED: f"{Level.OPENED} a backup {when}",
+        KeysState.REKEYED: f"differ from those that {Level.OPENED} a backup {when}",
         KeysState.UNREADABLE: f"damaged records {when}",
     }[proof.state]

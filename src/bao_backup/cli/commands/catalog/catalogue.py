@@ -30,6 +30,7 @@ from bao_backup.cli.selection.target import (
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.continuity import AFTER_RESTORE
+from bao_backup.core.catalog.levels import Level
 from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.catalog.names import named_statements, parse_attestation_key, plain_key
 from bao_backup.core.catalog.selection import Selection, good_backups, of_one_slot
@@ -58,7 +59,7 @@ key_argument = click.argument("key")
 
 
 def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
-    """The most important fact about a backup. "proven", "pinned", "archived" and marked ones count.
+    """The most important fact about a backup. "stored", "pinned", "archived" and marked ones count.
 
     With `signed_only`, one without any signature is "unsigned". Signatures are not checked.
     """
@@ -74,7 +75,7 @@ def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) ->
         "archived": backup.archived,
         "pinned": pinned,
     }
-    return next((state for state, is_so in states.items() if is_so), "proven")
+    return next((state for state, is_so in states.items() if is_so), Level.STORED)
 
 
 def _is_signature(name: str) -> bool:
@@ -107,7 +108,12 @@ class ListedBackup(NamedTuple):
 @output_option
 @click.option("--all-clusters", is_flag=True, help="List the backups of every cluster in the target.")
 @time_options
-@click.option("--state", type=click.Choice(["proven", "unproven"]), help="Only these.")
+@click.option(
+    "--state",
+    type=click.Choice([Level.STORED.value, "unproven", "proven"]),
+    metavar="[stored|unproven]",
+    help="Only backups with a valid receipt (stored), or only the others (unproven).",
+)
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the newest N of each cluster.")
 @click.option("--latest", is_flag=True, help="Only the newest good backup of each cluster.")
 @click.option("--keys", is_flag=True, help="Show which unseal keys open each backup. Reads every receipt.")
@@ -126,11 +132,11 @@ def list_command(  # noqa: PLR0913 - one for each option
 ) -> None:
     """List backups, newest first, with a single LIST of the cluster's folder or of the target."""
     if latest and state == "unproven":
-        why = "--latest is always a proven backup"
+        why = "--latest always selects a stored backup"
         raise ConfigurationError("select backups", why, hint="leave out --state, or use --limit 1")
     selection = replace(
         selection,
-        proven=None if state is None else state == "proven",
+        proven=None if state is None else state != "unproven",
         limit=limit,
         latest=latest,
     )

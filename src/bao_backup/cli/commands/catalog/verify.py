@@ -150,7 +150,7 @@ def print_verdicts(
     def word(each: VerifiedBackup) -> str:
         # A copy that was not made has failed, whatever the reason.
         unchecked = each.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in possible
-        return _NOT_CHECKED if unchecked else each.verdict
+        return _NOT_CHECKED if unchecked else each.verdict.label
 
     if output == "json":
         print_json(verified)
@@ -159,7 +159,7 @@ def print_verdicts(
         print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
     if not quiet:
         counts = Counter(map(word, verified))
-        words = (*possible, _NOT_CHECKED) if counts[_NOT_CHECKED] else possible
+        words = [verdict.label for verdict in possible] + [_NOT_CHECKED] * (_NOT_CHECKED in counts)
         print_message(", ".join(f"{counts[each]} {each.lower()}" for each in words))
     if interrupted is not None:
         raise interrupted
