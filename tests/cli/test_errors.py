@@ -33,8 +33,8 @@ def test_a_defect_has_no_traceback(command: Command, defect: str) -> None:
     answer = command(defect, config=None)
     assert (answer.code, answer.out) == (8, "")
     assert answer.err == (
-        "bao-backup: InternalError: run: LookupError; run the command again with --verbose, "
-        "and report its output\n"
+        "bao-backup: InternalError: cannot finish the command: unexpected LookupError; "
+        "run the command again with --verbose, and report the output as a bug\n"
     )
 
 

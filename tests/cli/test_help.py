@@ -74,8 +74,8 @@ def test_h_is_help(command: Command) -> None:
 def test_a_mistyped_command_is_told_the_right_one(command: Command) -> None:
     """The error suggests the most similar command."""
     assert command("lsit", config=None).complaint == (
-        "bao-backup: InvalidConfiguration: use bao-backup: no such command 'lsit'. Did you mean list?; "
-        "bao-backup --help shows how it is used"
+        "bao-backup: InvalidConfiguration: cannot run bao-backup: no such command 'lsit'; "
+        "did you mean 'list'? See bao-backup --help"
     )
 
 
@@ -115,7 +115,7 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("nonsense", "no such command 'nonsense'"),
         ("--nonsense", "no such option '--nonsense'"),
         ("list --nonsense", "no such option '--nonsense'"),
-        ("list --outptu json", "no such option '--outptu'. Did you mean '--output'?"),
+        ("list --outptu json", "no such option '--outptu'; did you mean '--output'?"),
         ("list --output xml", "'xml' is not one of 'table', 'json'"),
         ("list surplus", "got unexpected extra argument (surplus)"),
         ("list --state good", "'good' is not one of 'proven', 'unproven'"),
@@ -138,4 +138,4 @@ def test_wrong_usage_is_exit_1_and_one_line(command: Command, arguments: str, wh
     assert answer.err.splitlines() == [answer.complaint]
     assert answer.complaint.startswith("bao-backup: InvalidConfiguration: ")
     assert why.lower() in answer.complaint.lower()
-    assert "--help shows" in answer.complaint or "give one of them" in answer.complaint
+    assert answer.complaint.endswith(" --help") or "give one of them" in answer.complaint

@@ -102,7 +102,7 @@ def test_a_hint_gets_the_options_that_select_the_cluster(ran, hint, expected):
         ("secrets restore --yes a.snap db/", "  bao-backup secrets restore --yes a.snap db/config/a"),
         (
             "trigger --kubernetes --cluster x",
-            "use bao-backup trigger: wrong; bao-backup trigger --help",
+            "cannot run bao-backup trigger: wrong; see bao-backup trigger --help",
         ),
         (f"list {DOCUMENT}", "run: bao-backup verify --target 's3://other?a=b' latest"),
         (f"list {DOCUMENT}", "bao-backup prove 5c7ad90e --config b.yaml"),

@@ -203,7 +203,7 @@ def test_no_retention_follows_a_failure(run: Run) -> None:
             Fault("list", ConfigurationError("list", "no such thing"), call=4),
             f"not dropped: {EARLIER}: no such thing",
         ),
-        (Fault("list", ValueError(SECRET), call=4), f"not dropped: {EARLIER}: ValueError"),
+        (Fault("list", ValueError(SECRET), call=4), f"not dropped: {EARLIER}: unexpected ValueError"),
     ],
 )
 def test_retention_that_fails_leaves_a_success_with_a_warning(run: Run, fault: Fault, words: str) -> None:

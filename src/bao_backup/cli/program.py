@@ -19,13 +19,15 @@ from bao_backup.cli.audit import add_audit
 from bao_backup.cli.help import group_options
 from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
-from bao_backup.cli.unquoted import refuse_split_secret, usage_message
+from bao_backup.cli.unquoted import refuse_split_secret
+from bao_backup.cli.usage import format_usage_error, usage_error
 from bao_backup.cli.variables import warn_of_ignored_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import withhold_names
 from bao_backup.pipes import reading_once
 from bao_backup.signals import answering_interrupts
+from bao_backup.terminal.error_text import errors_go_to_terminal
 from bao_backup.terminal.output import bound_paths, completing_hints, discard_output, print_error
 
 if TYPE_CHECKING:
@@ -142,7 +144,7 @@ class Commands(click.Group):
 
             near = get_close_matches(args[0], COMMANDS, n=1)
             if near:
-                raise click.UsageError(f"{error.message} Did you mean {near[0]}?", ctx) from error
+                raise click.UsageError(f"{error.message} Did you mean {near[0]!r}?", ctx) from error
             raise
         if command is not None and not ctx.resilient_parsing:
             refuse_split_secret(command, words)
@@ -205,7 +207,7 @@ def program() -> None:
 
 
 def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) -> int:
-    """Run the command line, and return the exit code. Every failure prints one line on standard error.
+    """Run the command line, and return the exit code. Every failure is printed on standard error.
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
     """
@@ -225,6 +227,9 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
             return 0
         except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
             withhold_names(error)
+            if isinstance(error, click.ClickException) and errors_go_to_terminal():
+                click.echo(format_usage_error(error), err=True)
+                return ConfigurationError.exit_code
             return print_error(as_our_error(error), verbose=verbose)
 
 
@@ -239,16 +244,16 @@ def _complete_hints(arguments: list[str], text: str) -> str:
 def as_our_error(error: Exception) -> BaoBackupError:
     """Any failure of a command, with a reason and a hint."""
     if isinstance(error, click.ClickException):
-        return _wrong_usage(error)
+        return usage_error(error)
     return error if isinstance(error, BaoBackupError) else _unhandled(error)
 
 
 def _unhandled(error: Exception) -> BaoBackupError:
     """A defect, unless the user may not reach a path: then even the question whether it exists fails."""
     if not (isinstance(error, PermissionError) and error.filename):
-        return InternalError.unforeseen("run", error)
+        return InternalError.unforeseen("finish the command", error)
     hint = "give this user access to it and to every folder above it, or name another path"
-    refused = ConfigurationError(f"use {error.filename}", "permission denied", hint=hint)
+    refused = ConfigurationError(f"access {error.filename}", "permission denied", hint=hint)
     refused.__cause__ = error
     return refused
 
@@ -273,16 +278,6 @@ def _dispatch(arguments: list[str], invocation: Invocation) -> int:
     except click.exceptions.Exit as end:
         code = end.exit_code
     except click.Abort:
-        why = "ended by Ctrl-C, or by the end of the input"
-        raise InterruptedRunError("ask a question", why, hint="run the command again") from None
+        why = "interrupted by Ctrl-C, or by the end of the input"
+        raise InterruptedRunError("read your answer", why, hint="run the command again") from None
     return code if isinstance(code, int) else 0
-
-
-def _wrong_usage(error: click.ClickException) -> ConfigurationError:
-    """Turn click's usage error into our one line."""
-    context = error.ctx if isinstance(error, click.UsageError) else None
-    command = context.command_path if context else NAME
-    why = usage_message(error).rstrip(".")
-    return ConfigurationError(
-        f"use {command}", why[:1].lower() + why[1:], hint=f"{command} --help shows how it is used"
-    )

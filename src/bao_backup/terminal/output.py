@@ -17,6 +17,7 @@ import msgspec
 
 from bao_backup.blocking import within
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
+from bao_backup.terminal.error_text import errors_go_to_terminal, format_error, format_run_error
 from bao_backup.terminal.install_commands import with_install_commands
 from bao_backup.terminal.table import Layout, format_table
 from bao_backup.terminal.warnings import line_to_print
@@ -112,9 +113,8 @@ def print_message(text: str) -> None:
 
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:
-    """Print an error on one line, with `verbose` also its details and cause. Returns its exit code."""
-    message = error.message if with_hint else str(error)
-    print_message(f"bao-backup: {error.reason}: {message}")
+    """Print an error, with `verbose` also its details and cause. Returns its exit code."""
+    print_message(format_error(error, terminal=errors_go_to_terminal(), with_hint=with_hint))
     if verbose and error.details:
         print_message(error.details)
     if verbose and error.__cause__ is not None:
@@ -122,6 +122,11 @@ def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool
 
         print_message("".join(traceback.format_exception(error.__cause__)).rstrip())
     return error.exit_code
+
+
+def print_run_error(reason: str, message: str) -> None:
+    """Print the error of a manager's run."""
+    print_message(format_run_error(reason, message, terminal=errors_go_to_terminal()))
 
 
 def print_json(value: Any) -> None:

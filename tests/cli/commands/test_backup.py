@@ -193,7 +193,9 @@ def test_a_failed_run(command: Command, world: World, server: DevelopmentServer,
     world.set_token("s.wrong")
     answer = command("backup", "--output", output, "--result", "result.json")
     assert answer.code == 2
-    assert answer.complaint.startswith(f"bao-backup: TokenUnknown: read the snapshot of {server.address}")
+    assert answer.complaint.startswith(
+        f"bao-backup: TokenUnknown: cannot read the snapshot of {server.address}"
+    )
     assert "s.wrong" not in answer.err + answer.out
     assert json.loads((world.folder / "result.json").read_bytes())["exitCode"] == 2
     if output == "json":

@@ -34,8 +34,12 @@ def temporary(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("version", "code", "error"),
     [
-        ("1.9.0", 1, "DrillServerMissing: find a server for the drill: the backup is of OpenBao 2.0.0"),
-        ("none", 1, "DrillServerMissing: ask "),
+        (
+            "1.9.0",
+            1,
+            "DrillServerMissing: cannot find a server for the drill: the backup is of OpenBao 2.0.0",
+        ),
+        ("none", 1, "DrillServerMissing: cannot ask "),
         ("2.7.2", 1, "it is a launcher, and the program behind it was not found"),
     ],
 )

@@ -135,7 +135,9 @@ def test_every_command_names_them(command: Command, line: str) -> None:
     shutil.copy(CONSUL, "F")
     answer = command(*line.split(), config=None)
     assert answer.code == 1
-    assert "NotASnapshot: read F: it is a snapshot of Consul; restore it with consul" in answer.complaint
+    assert (
+        "NotASnapshot: cannot read F: it is a snapshot of Consul; restore it with consul" in answer.complaint
+    )
 
 
 def test_damage_is_not_taken_for_a_wrapping() -> None:

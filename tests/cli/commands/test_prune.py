@@ -122,7 +122,9 @@ def test_without_the_right_to_see_the_stores_clock(command: Command, world: Worl
     world.add(1)
     answer = prune_refused(command, world, "AccessDenied", maxAge="1h")
     assert answer.code == 5
-    assert "StorageDenied: apply the retention policy: the store's clock is unknown" in answer.complaint
+    assert (
+        "StorageDenied: cannot apply the retention policy: the store's clock is unknown" in answer.complaint
+    )
     assert "write, read and delete default/prod/.bao-backup-check-*" in answer.complaint
 
 

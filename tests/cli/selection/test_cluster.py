@@ -50,7 +50,7 @@ def test_wrong_fields_are_all_told_at_once(
     world.configure(world.document(**change))
     answer = command("list")
     assert answer.code == 1
-    assert answer.complaint.startswith("bao-backup: InvalidDocument: read the document default/prod: ")
+    assert answer.complaint.startswith("bao-backup: InvalidDocument: cannot read the document default/prod: ")
     assert all(why in answer.complaint for why in whys)
 
 
@@ -145,7 +145,7 @@ def test_a_target_that_is_not_there(command: Command, world: World) -> None:
     world.target.rmdir()
     answer = command("list")
     assert (answer.code, answer.out) == (5, "")
-    assert answer.complaint.startswith(f"bao-backup: BucketNotFound: open file://{world.target}: ")
+    assert answer.complaint.startswith(f"bao-backup: BucketNotFound: cannot open file://{world.target}: ")
     assert not world.target.exists()
 
 

@@ -54,7 +54,7 @@ def test_libraries_that_are_not_installed_are_named(command: tuple[str, ...], li
     )
     assert (done.returncode, done.stdout) == (1, "")
     assert re.fullmatch(
-        f"bao-backup: InvalidConfiguration: connect to Kubernetes: {library} is not installed; "
+        f"bao-backup: InvalidConfiguration: cannot connect to Kubernetes: {library} is not installed; "
         r"install the Kubernetes libraries: \S+ -m pip install '/.+\[operator\]'\n",
         done.stderr,
     )

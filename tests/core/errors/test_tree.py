@@ -97,7 +97,7 @@ def test_a_type_has_the_exit_code_of_its_branch(kind: type[BaoBackupError]) -> N
 def test_an_error_is_one_line_with_its_hint(kind: type[BaoBackupError]) -> None:
     """The operation, the cause, and what to do next, whatever line breaks it contains."""
     message = make(kind, "do\nit\ton\x1b[2J this", "it\r\nfailed").message
-    assert message.startswith("do it on [2J this: ")
+    assert message.startswith("cannot do it on [2J this: ")
     assert "it failed; " in message
     assert message.endswith(kind.default_hint)
     assert message == one_line(message)
@@ -159,6 +159,6 @@ def test_one_line_is_one_line(text: str) -> None:
 
 def test_of_what_nobody_foresaw_the_text_stays_out() -> None:
     """An unexpected error's text may contain anything; the system's text about a file or socket is safe."""
-    assert InternalError.unforeseen("run", LookupError("hvs.SECRET")).why == "LookupError"
+    assert InternalError.unforeseen("run", LookupError("hvs.SECRET")).why == "unexpected LookupError"
     full = OSError(28, "No space left on device", "/some/file")
-    assert InternalError.unforeseen("run", full).why == "OSError: no space left on device"
+    assert InternalError.unforeseen("run", full).why == "unexpected OSError: no space left on device"

@@ -102,7 +102,7 @@ def failed(name: str, error: BaoBackupError) -> CheckLine:
     return CheckLine(
         name=name,
         state=LineState.FAILED,
-        words=f"{error.doing}: {error.why}",
+        words=error.summary,
         remedy=error.hint,
         reason=error.reason,
         exit_code=error.exit_code,

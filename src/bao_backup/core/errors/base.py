@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from typing import ClassVar, Self
 
+#: How the message of every error begins.
+CANNOT = "cannot "
+
 
 class BaoBackupError(Exception):
     """Base class of all errors of this program.
 
     Args:
-        doing: what was tried and on what, e.g. "upload s3://bucket/key".
+        doing: what was tried and on what, to follow "cannot", e.g. "upload s3://bucket/key".
         why: the cause, in a few words.
         hint: what to do next, where the type's own hint is too general.
         details: for `--verbose` only; may have several lines, never a secret.
@@ -17,7 +20,7 @@ class BaoBackupError(Exception):
 
     exit_code: ClassVar[int] = 8
     reason: ClassVar[str] = "InternalError"
-    default_hint: ClassVar[str] = "run the command again with --verbose, and report its output"
+    default_hint: ClassVar[str] = "run the command again with --verbose, and report the output as a bug"
     #: Whether a retry may soon succeed.
     transient: ClassVar[bool] = False
 
@@ -26,12 +29,27 @@ class BaoBackupError(Exception):
         self.why = one_line(why)
         self.hint = one_line(hint if hint is not None else self.default_hint)
         self.details = details
-        super().__init__(f"{self.doing}: {self.why}")
+        super().__init__(self.summary)
+
+    @property
+    def headline(self) -> str:
+        """What failed: "cannot upload s3://bucket/key"."""
+        return CANNOT + self.doing
+
+    @property
+    def causes(self) -> tuple[str, ...]:
+        """Why it failed, for a line each."""
+        return (self.why,)
+
+    @property
+    def summary(self) -> str:
+        """What failed and why, without the hint."""
+        return f"{self.headline}: {self.why}"
 
     @property
     def message(self) -> str:
         """The whole error on one line: what failed, on what, why, what to do next."""
-        return f"{self.doing}: {self.why}; {self.hint}" if self.hint else f"{self.doing}: {self.why}"
+        return f"{self.summary}; {self.hint}" if self.hint else self.summary
 
 
 def one_line(text: str) -> str:
@@ -49,7 +67,7 @@ class InterruptedRunError(BaoBackupError):
 
     exit_code = 7
     reason = "Interrupted"
-    default_hint = "no partial backup is visible; run it again"
+    default_hint = "run the command again; no partial backup was stored"
 
 
 class DeadlineError(InterruptedRunError):
@@ -66,7 +84,7 @@ class InternalError(BaoBackupError):
     def unforeseen(cls, doing: str, error: BaseException) -> Self:
         """Wrap an unexpected exception. Repeat only the system's text: other texts may hold secrets."""
         cause = f": {error.strerror.lower()}" if isinstance(error, OSError) and error.strerror else ""
-        wrapped = cls(doing, f"{type(error).__name__}{cause}")
+        wrapped = cls(doing, f"unexpected {type(error).__name__}{cause}")
         wrapped.__cause__ = error
         return wrapped
 

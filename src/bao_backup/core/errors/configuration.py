@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, one_line
 
 
 class ConfigurationError(BaoBackupError):
@@ -34,8 +34,12 @@ class DocumentError(ConfigurationError):
 
     def __init__(self, doing: str, problems: Sequence[Problem], *, hint: str | None = None) -> None:
         self.problems = tuple(problems)
-        why = "; ".join(f"{problem.path}: {problem.expected}" for problem in problems)
-        super().__init__(doing, why, hint=hint)
+        super().__init__(doing, "; ".join(self.causes), hint=hint)
+
+    @property
+    def causes(self) -> tuple[str, ...]:
+        """One for each wrong field."""
+        return tuple(one_line(f"{problem.path}: {problem.expected}") for problem in self.problems)
 
 
 class AnotherManagerError(ConfigurationError):

@@ -99,7 +99,7 @@ def _status_due(cluster: ClusterHealth, created: Mapping[str, datetime], now: da
 
 def writes_refused(since: datetime, error: BaoBackupError) -> Finding:
     """The finding for a manager that cannot write a status. No run starts before its status is written."""
-    message = f"no run can start, and the status is outdated: {error.doing}: {error.why}"
+    message = f"no run can start, and the status is outdated: {error.summary}"
     return found(Code.WRITES_REFUSED, since, message, remedy=error.hint)
 
 
@@ -107,7 +107,7 @@ def listing_findings(errors: Sequence[BaoBackupError], since: datetime) -> tuple
     """The finding for an operator that cannot list its documents, if there are errors."""
     if not errors:
         return ()
-    message, causes = "; ".join(f"{each.doing}: {each.why}" for each in errors), [e.doing for e in errors]
+    message, causes = "; ".join(each.summary for each in errors), [e.doing for e in errors]
     remedy = errors[0].hint + (f"; {ROLE_REMEDY}" if isinstance(errors[0], KubernetesDeniedError) else "")
     return (found(Code.DOCUMENTS_UNREADABLE, since, message, remedy=remedy, causes=causes),)
 

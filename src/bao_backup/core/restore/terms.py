@@ -41,7 +41,7 @@ _FOR_DOCUMENTS = {
     r"allow it with --follow-leader, or ": "",
     r"with --(?:to|encrypt-to) or ": "",
     r"no --identity is given": "no --identity-secret is given",
-    r"run the command again with --verbose, and report its output": "report this with the log of the Job",
+    r"run the command again with --verbose, and report the output": "report the log of the Job",
 }
 _OPTION = re.compile(r"(?<![\w-])--[a-z0-9-]+")
 _FIELD = re.compile("|".join(rf"{re.escape(field)}\b" for field in _OPTIONS))

@@ -249,7 +249,7 @@ class StoreCheck:
         except StorageDeniedError as error:
             if drops(self._expected.retention):
                 return failed("delete", error)
-            words = f"{error.doing}: {error.why}; the probe stays, and nothing else is to be deleted here"
+            words = f"{error.summary}; the probe stays, and nothing else is to be deleted here"
             return not_permitted("delete", words, f"no retention needs it now; for one: {error.hint}")
         self._expected = replace(self._expected, may_delete=True)
         return passed("delete", "the probes are gone")

@@ -115,7 +115,7 @@ class Drill:
             tool=f"bao-backup {__version__}",
         )
         if isinstance(outcome, DrillFailedError):
-            return replace(statement, reason=outcome.reason, message=f"{outcome.doing}: {outcome.why}")
+            return replace(statement, reason=outcome.reason, message=outcome.summary)
         return replace(
             statement,
             canaries=outcome.canaries,

@@ -162,7 +162,7 @@ class EvidenceGatherer:
     def _without_records(self, sample: HealthSample, other: Evidence, error: BaoBackupError) -> Evidence:
         """The evidence after a failed comparison. The other evidence counts only if the failure lasts."""
         self._failures += 1
-        self._why_not_compared = f"its records could not be compared: {error.doing}: {error.why}"
+        self._why_not_compared = f"its records could not be compared: {error.summary}"
         refused, repeated = isinstance(error, LoginError | SnapshotDeniedError), self._failures >= FAILURES
         if other.origin is DataOrigin.BACKUP and (refused or repeated):
             return other

@@ -131,7 +131,7 @@ def find_out(
             try:
                 nodes, stale = server.retry(check)
             except (LeaderError, LeaderLostError, LoginError) as error:
-                unchecked = f"the standbys are not checked: {error.doing}: {error.why}"
+                unchecked = f"the standbys are not checked: {error.summary}"
     finally:
         why = server.login.release(may_be_gone=False)
     if rival is not None or comparison.origin is DataOrigin.UNKNOWN:  # no result will carry them
@@ -165,7 +165,7 @@ def _find_undone(
                 before = StoredSnapshot(store, store.head(newest.key), context.identities)
         return compare_stored(before, backup, context.cancellation) if before else None
     except (StorageError, VerificationError, IdentityError) as error:
-        context.reporter.report(f"the safety backup cannot be read: {error.doing}: {error.why}")
+        context.reporter.report(f"the safety backup cannot be read: {error.summary}")
         return None
 
 

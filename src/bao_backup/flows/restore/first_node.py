@@ -116,7 +116,7 @@ class FirstNode:
                 may_pass = error.transient or isinstance(error, RestoreCutOffError)
                 if not may_pass or self.stage is InitStage.SENT or attempt == self._retry.attempts:
                     raise
-                self._context.reporter.report(f"{error.doing}: {error.why}; sending it again")
+                self._context.reporter.report(f"{error.summary}; sending it again")
             self._context.cancellation.wait(self._retry.pause)
         return None
 

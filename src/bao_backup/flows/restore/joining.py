@@ -86,7 +86,7 @@ class _Joiner:
                 self._refusal = ""
             # For a moment, a node with `retry_join` still has a challenge for the throwaway keys.
             except (KeysRefusedError, RestoreRefusedError, LeaderLostError, ServerUntrustedError) as error:
-                self._refusal, pauses = f"{error.doing}: {error.why}", 1
+                self._refusal, pauses = error.summary, 1
             self._next_attempt[status.state] = clock.monotonic() + pauses * self._pause
         return replace(status, description="; ".join(filter(None, (status.description, self._refusal))))
 

@@ -30,7 +30,7 @@ def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
     try:
         bao.prefer(route.leader_address)
     except ConfigurationError as error:
-        raise uncertain_node_error(leader, route, followed=f"{error.doing}: {error.why}") from error
+        raise uncertain_node_error(leader, route, followed=error.summary) from error
     if found := _among_addresses(bao, leader, members):
         return found
     own = bao.nodes()[0]

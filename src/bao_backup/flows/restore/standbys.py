@@ -196,7 +196,7 @@ class _Comparison:
                 return found
             state, why = self._judge(node)
         except _UNANSWERED as error:
-            state, why = Freshness.NOT_CHECKED, f"{error.doing}: {error.why}"
+            state, why = Freshness.NOT_CHECKED, error.summary
         return NodeCheck(node=node, state=state, why=why)
 
     def _check_connection(self, node: Standby) -> NodeCheck | None:

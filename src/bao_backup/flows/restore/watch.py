@@ -99,7 +99,7 @@ def _sample(server: RestoreServer) -> tuple[HealthSample, str]:
     try:
         return server.sample(), ""
     except BaoBackupError as error:
-        return HealthSample(nodes=()), f"{error.doing}: {error.why}"
+        return HealthSample(nodes=()), error.summary
 
 
 def _describe(

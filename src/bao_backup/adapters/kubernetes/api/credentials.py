@@ -132,7 +132,7 @@ class RenewingTransport:
             if len(self._transports) > 2:
                 await self._transports.pop(0).close()
         except BaoBackupError as error:
-            _warn(f"{error.doing}: {error.why}")
+            _warn(error.summary)
         except (*UNREADABLE, ClientError, ApiException) as error:
             _warn(why_unread(error))
         finally:

@@ -143,5 +143,5 @@ class StalenessCheck:
         since = self._troubled_since = self._troubled_since or now
         if now - since >= LASTING:
             effect = "changes are not seen" if blind else "changes are seen late, by lists"
-            message, critical = f"{effect}: {error.doing}: {error.why}", blind and now - since >= BLIND
+            message, critical = f"{effect}: {error.summary}", blind and now - since >= BLIND
             self.findings = (found(Code.WATCH_STALLED, since, message, critical=critical, remedy=error.hint),)

@@ -9,7 +9,7 @@ import click
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Condition, WaitingSlot
 from bao_backup.core.errors.base import DeadlineError, one_line
-from bao_backup.terminal.output import print_json, print_message
+from bao_backup.terminal.output import print_json, print_message, print_run_error
 
 
 @dataclass(frozen=True)
@@ -67,5 +67,5 @@ class RequestPrinter:
         if self.output == "json":
             failure = {"reason": reason, "message": message, "exitCode": exit_code}
             print_json({"request": request, "outcome": "Failed", **failure})
-        click.echo(f"bao-backup: {reason}: {message}", err=True)
+        print_run_error(reason, message)
         return exit_code

@@ -39,7 +39,7 @@ from bao_backup.core.restore.terms import as_options
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal
-from bao_backup.terminal.output import print_json, print_message, write_out
+from bao_backup.terminal.output import print_json, print_message, print_run_error, write_out
 from bao_backup.wiring import stopped_by_signals
 
 #: Seconds between two requests for the state of the restore.
@@ -268,7 +268,7 @@ def _report_end(
     for warning in warnings_of(status):
         print_message(f"warning: {for_command(warning, source)}")
     if not well:
-        print_message(f"bao-backup: {reason}: {for_command(status.message, source)}")
+        print_run_error(reason, for_command(status.message, source))
     elif output != "json":
         write_out(for_command(status.message.partition(NEXT)[0], source))
         if action := status.condition(ACTION_REQUIRED):
