@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 import pytest
 from tests.cli.conftest import Command
+from tests.cli.test_process import on_terminal
 from tests.cli.world import World
 
 from bao_backup.cli.program import program
@@ -80,3 +81,33 @@ def test_no_hint_installs_the_bare_name() -> None:
     sources = (Path(__file__).parents[2] / "src").rglob("*.py")
     bare = re.compile(r"pip install '?bao-backup")
     assert [file.name for file in sources if bare.search(file.read_text(encoding="utf-8"))] == []
+
+
+def test_a_terminal_shows_the_cause_and_the_hint_on_a_line_each(world: World) -> None:
+    """The first line says what failed, with the reason."""
+    world.target.rmdir()
+    code, shown = on_terminal(80, "list", "--config", str(world.config))
+    error, cause, hint = shown.splitlines()
+    assert code == 5
+    assert error == f"Error: cannot open file://{world.target} (BucketNotFound)"
+    assert (cause[:7], hint[:7]) == ("Cause: ", "Hint:  ")
+
+
+def test_a_terminal_shows_a_usage_error_as_click_does() -> None:
+    """The exit code is the one that scripts get."""
+    code, shown = on_terminal(80, "list", "--outptu", "json")
+    assert code == 1
+    assert shown.splitlines() == [
+        "Usage: bao-backup list [OPTIONS]",
+        "Try 'bao-backup list -h' for help.",
+        "",
+        "Error: No such option '--outptu'. Did you mean '--output'?",
+    ]
+
+
+def test_a_usage_error_at_a_terminal_repeats_no_secret() -> None:
+    """Click's own text would show the surplus word."""
+    code, shown = on_terminal(80, "list", "hvs.CAESIJ0123456789abcdefghijklmnop")
+    assert code == 1
+    assert "unexpected extra argument" in shown
+    assert "CAESIJ" not in shown
