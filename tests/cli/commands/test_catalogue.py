@@ -150,7 +150,7 @@ def test_latest_is_a_proven_one(command: Command, world: World) -> None:
     world.add(0, proven=False)
     answer = command("show", "latest")
     assert answer.code == 5
-    assert "no proven backup among 1 backup" in answer.complaint
+    assert "no good backup among 1 backup" in answer.complaint
 
 
 def test_show_of_an_unproven_one(command: Command, world: World) -> None:

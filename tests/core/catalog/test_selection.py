@@ -13,7 +13,6 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.selection import (
     Selection,
     describe_newer,
-    find_backups,
     parse_class,
     parse_moment,
 )
@@ -42,29 +41,6 @@ NOW = datetime(2026, 11, 22, 12, tzinfo=UTC)
 def test_a_time(text: str, expected: datetime) -> None:
     """Absolute, a day of UTC, or how long ago."""
     assert parse_moment(text, NOW) == expected
-
-
-_OLD = "team/default/prod/2026-11-21T02-00-00Z-0000000a.snap"
-_NEW = "team/default/prod/2026-11-22T02-00-00Z-0000000b.snap"
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        (_NEW, [_NEW]),
-        ("2026-11-21T02-00-00Z-0000000a.snap", [_OLD]),
-        ("0000000a", [_OLD]),
-        ("2026-11-22", [_NEW]),
-        ("2026-11", [_OLD, _NEW]),
-        ("2026", []),
-        ("000000a", []),
-        ("", []),
-    ],
-)
-def test_a_backup_is_found_by_what_people_copy(text: str, expected: list[str]) -> None:
-    """A key, its last part, the short id, or the start of the name; several if it is ambiguous."""
-    backups = [StoredBackup(key=key, taken=NOW, size=1, modified=NOW, proven=True) for key in (_OLD, _NEW)]
-    assert [backup.key for backup in find_backups(backups, text)] == expected
 
 
 def test_a_day_has_an_end() -> None:

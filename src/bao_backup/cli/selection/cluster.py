@@ -16,7 +16,7 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.cli.invocation import read_once
-from bao_backup.cli.selection.typed_target import url_of_option
+from bao_backup.cli.selection.typed_target import folder_of_url, url_of_option
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
@@ -37,6 +37,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 #: In a Job, one of these variables is set.
 _SIGNS_OF_A_JOB = ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_CONFIG")
+#: The parameters that name a backup.
+_BACKUP_PARAMETERS = ("key", "what", "old", "new", "first", "second")
 #: What `init` writes. It is never read unasked: a document can send files to any host.
 _USUAL_DOCUMENT = "clusters.yaml"
 
@@ -121,6 +123,10 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
                 options["credentials"] = None
         if options["target"]:
             options["target"] = url_of_option(options["target"])
+        elif options["config"] is None and not options.get("manager"):
+            options["target"] = _target_of_backup_url()
+        if options["cluster"]:
+            options["cluster"] = options["cluster"].strip("/") or options["cluster"]
         names = ("config", "cluster", "secrets", "target", "target_name", "credentials", "trusted_keys")
         source = ClusterSelection(
             **{name: options.pop(name) for name in names},
@@ -161,6 +167,13 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         help="Public key in PEM: only backups that it signed count. Repeatable. Default: the document's.",
     )
     return source_options(target(named(credentials(trusted(with_source)))))
+
+
+def _target_of_backup_url() -> str | None:
+    """The folder of a backup that is named by its URL, which then needs no --target."""
+    given = click.get_current_context().params
+    folders = (folder_of_url(given.get(name) or "") for name in _BACKUP_PARAMETERS)
+    return next(filter(None, folders), None)
 
 
 def _by_hand(source: ParameterSource | None) -> bool:

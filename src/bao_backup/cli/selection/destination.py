@@ -6,6 +6,7 @@ from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection, load_document
 from bao_backup.cli.selection.encryption import with_variable
+from bao_backup.cli.selection.location import with_real_target
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_target
 from bao_backup.executor.destination import destination_of
 
@@ -15,7 +16,9 @@ def open_destination(
 ) -> OpenTarget:
     """Open the target, with the recipients of --encrypt-to, or else those that it inherits."""
     recipients = with_variable(source).recipients
-    into = open_target(ClusterSelection(target=url, credentials=credentials, recipients=recipients))
+    cluster = f"{origin.namespace}/{origin.name}"
+    typed = ClusterSelection(cluster=cluster, target=url, credentials=credentials, recipients=recipients)
+    into = open_target(with_real_target(typed, writes=True))
     spec = origin.spec
     if spec is not None and source.config is not None:
         # The selection may hold only one of the document's targets.

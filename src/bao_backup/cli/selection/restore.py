@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
 from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
+from bao_backup.cli.selection.location import with_real_target
 from bao_backup.cli.selection.server import (
     ServerOptions,
     client_certificate,
@@ -20,6 +21,7 @@ from bao_backup.cli.selection.server import (
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment
+from bao_backup.core.catalog.spellings import backup_path, key_in
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -187,7 +189,7 @@ def deadline_of(choice: RestoreChoice) -> timedelta:
 
 def _backup_choice(choice: RestoreChoice, prefix: str) -> BackupChoice:
     before = parse_moment(choice.before, datetime.now(UTC)) if choice.before else None
-    key = choice.key if "/" in choice.key or not choice.key else f"{prefix}/{choice.key}"
+    key = key_in(prefix, choice.key) if choice.key else ""
     chosen = BackupChoice(
         key=key,
         latest=choice.latest,
@@ -220,7 +222,10 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
             raise ConfigurationError(
                 DOING, "--from and --target both name a backup", hint="leave one of them out"
             )
-        place = _place(open_target(source.of_target()), run.namespace, run.name)
+        there = dataclasses.replace(source.of_target(), cluster=f"{run.namespace}/{run.name}")
+        # A full key may be another cluster's, wherever the target points.
+        there = there if "/" in choice.key else with_real_target(there)
+        place = _place(open_target(there), run.namespace, run.name)
     elif source.credentials is not None:
         hint = "give --target URL, or a credentialsSecretRef in the document and --secrets"
         raise ConfigurationError(DOING, "--credentials needs --target", hint=hint)
@@ -354,9 +359,10 @@ def _place_without_document(
         if source.credentials is not None:
             raise ConfigurationError(DOING, "--credentials is for --target alone", hint="give --target URL")
         return None, *_split(named or UNNAMED)
-    if "/" in choice.key or (choice.file is not None and named):
-        target = open_target(source.of_target())
-        namespace, name = _split(named or _cluster_of(choice.key))
+    if "/" in choice.key.strip("/") or (choice.file is not None and named):
+        namespace, name = _split(named or _cluster_of(backup_path(choice.key) or choice.key))
+        real = with_real_target(dataclasses.replace(source, cluster=f"{namespace}/{name}"), writes=True)
+        target = open_target(real.of_target())
         return _place(target, namespace, name), namespace, name
     there = select_backups(source.of_target(), key=choice.key)
     return _place(there.target, there.namespace, there.name), there.namespace, there.name

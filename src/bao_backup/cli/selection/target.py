@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from itertools import islice
@@ -11,8 +11,6 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.system import read_secret_folder
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_together,
@@ -20,20 +18,22 @@ from bao_backup.cli.selection.cluster import (
     load_settings,
     load_settings_of_all,
 )
+from bao_backup.cli.selection.location import open_url, warn_of_nesting, with_real_target
 from bao_backup.cli.selection.lookup import lookup_in_document, lookup_of
 from bao_backup.cli.selection.without_document import cluster_of_target
-from bao_backup.core.catalog.listing import ClusterBackups
-from bao_backup.core.catalog.names import Task
+from bao_backup.core.catalog.listing import ClusterBackups, catalogue_of_all
+from bao_backup.core.catalog.names import Task, is_object_name, parse_key
 from bao_backup.core.catalog.others import other_snapshots
+from bao_backup.core.catalog.spellings import find_backups
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.target_url import format_target_url, parse_target_url
+from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.storage.settings import CredentialFiles, find_credentials
+from bao_backup.core.storage.objects import Stored
+from bao_backup.executor.enclosing import find_enclosing, target_as_written
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
-from bao_backup.file_names import absolute_name
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_other
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.run_context import RunContext
@@ -94,13 +94,29 @@ def select_backups(
     target = replace(open_target(source), tiers=tiers)
     try:
         with announcing_wait(LogReporter(quiet=not key), lambda: f"{target.location} to list the backups"):
-            return replace(_find_in_target(source, target), trusted=trusted)
-    except (ObjectNotFoundError, StorageDeniedError, ConfigurationError):
-        namespace, _, name = (source.cluster or "unnamed").rpartition("/")
-        empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
-        if key and find_other(target.store, empty.prefix, key):
-            return empty
-        raise
+            return replace(_find_in_target(source, target, key), trusted=trusted)
+    except (StorageError, ConfigurationError) as error:
+        if error.transient:
+            raise
+        if key and isinstance(error, ObjectNotFoundError | StorageDeniedError | ConfigurationError):
+            namespace, _, name = (source.cluster or "unnamed").rpartition("/")
+            empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
+            is_other = _is_cluster_name(source.cluster or name) and find_other(
+                target.store, empty.prefix, key
+            )
+            if is_other and not _is_in_cluster_folder(target, is_other):
+                return empty
+        if (real := with_real_target(source)) == source:
+            raise
+    return replace(_find_in_target(real, replace(open_url(real), tiers=tiers), key), trusted=trusted)
+
+
+def _is_in_cluster_folder(target: OpenTarget, stored: Stored) -> bool:
+    """Whether the object is one of our backups, which only looks foreign because the target is too deep."""
+    if parse_key(stored.key, stored.key.rpartition("/")[0]) is None:
+        return False
+    found = find_enclosing(target)
+    return found is not None and found.confirmed
 
 
 def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: bool) -> SelectedBackups:
@@ -180,8 +196,9 @@ def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
     check_together(source)
     if source.target is None:
         return [select_backups(source, tiers=True)]
-    target = replace(open_target(source), tiers=True)
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+    source = with_real_target(source)
+    target = replace(open_target(source), tiers=True)
     found = [] if source.cluster else _here(target, _every_cluster(target))
     return [
         SelectedBackups(target, each.namespace, each.cluster, trusted=trusted, listed=each.backups)
@@ -189,7 +206,7 @@ def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
     ] or [SelectedBackups(target, *cluster_of_target(source), trusted=trusted)]
 
 
-def _find_in_target(source: ClusterSelection, target: OpenTarget) -> SelectedBackups:
+def _find_in_target(source: ClusterSelection, target: OpenTarget, key: str) -> SelectedBackups:
     if source.cluster:
         return _named(target, source.cluster)
     found = _every_cluster(target)
@@ -197,6 +214,8 @@ def _find_in_target(source: ClusterSelection, target: OpenTarget) -> SelectedBac
     if not here:
         why, hint = _what_is_there(target, found)
         raise ObjectNotFoundError(f"find a cluster in {target.location}", why, hint=hint)
+    if len(here) > 1 and len(holders := [one for one in here if find_backups(one.backups, key)]) == 1:
+        here = holders  # the name of a backup tells its cluster
     if len(here) > 1:
         why, hint = _what_is_there(target, found)
         raise ConfigurationError(f"choose a cluster of {target.location}", why, hint=hint)
@@ -213,17 +232,9 @@ def open_target(source: ClusterSelection) -> OpenTarget:
     check_together(source)
     if source.target is None:
         return _opened(_settings_of_target(source))
-    target = parse_target_url(source.target).encrypting_to(source.recipients)
-    folder = "" if source.credentials is None else absolute_name(source.credentials)
-    credentials = read_secret_folder(folder) if folder else os.environ
-    if folder and target.provider.facts.remote and not find_credentials(credentials):
-        # The environment's credentials may belong to another store, so do not fall back to them.
-        why = "the folder has no credentials of a store, or only empty ones"
-        hint = "add a file for each credential, such as accessKeyId; or leave --credentials out"
-        raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
-    _warn(target)
-    again = (lambda: read_secret_folder(folder)) if folder else None
-    return OpenTarget(open_store(target, credentials, again), target, CredentialFiles(folder=folder))
+    opened = open_url(source)
+    _warn(opened.target)
+    return opened
 
 
 def signing_file_of(run: RunSettings) -> str:
@@ -265,18 +276,29 @@ def _place_of(settings: RunSettings) -> tuple[str, ...]:
 
 def _every_cluster(target: OpenTarget) -> tuple[ClusterBackups, ...]:
     """List all clusters. The least rights that `policy` prints do not allow this: they end at one cluster."""
+    loose: list[Stored] = []
+
+    def objects() -> Iterator[Stored]:
+        for stored in target.objects(target.path_prefix):
+            if not loose and parse_key(stored.key, target.path_prefix):
+                loose.append(stored)
+            yield stored
+
     try:
-        return target.clusters()
+        found = catalogue_of_all(objects(), target.path_prefix)
     except StorageDeniedError as error:
         hint = f"name the cluster with --cluster, so that only its folder is listed; or {error.hint}"
         raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error
+    if loose and _here(target, found) and (outer := find_enclosing(target)):
+        warn_of_nesting(outer)
+    return found
 
 
 def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
     """Find a named cluster. An unknown name is an error: a typo must not look like an empty catalogue."""
     namespace, _, name = cluster.rpartition("/")
     selected = SelectedBackups(target, namespace or "default", name)
-    listed = selected.backups()
+    listed = selected.backups() if _is_cluster_name(cluster) else ()
     if not listed:
         doing = f"find the cluster {selected.namespace}/{name} in {target.location}"
         try:
@@ -288,11 +310,21 @@ def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
     return replace(selected, listed=listed)
 
 
+def _is_cluster_name(cluster: str) -> bool:
+    namespace, _, name = cluster.rpartition("/")
+    return is_object_name(namespace or "default") and is_object_name(name)
+
+
 def elsewhere(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple[str, ...]:
     """URLs of targets with longer path prefixes, in which backups were found, ready for `--target`."""
-    longer = {each.path_prefix for each in found} - {target.path_prefix}
-    targets = (msgspec.structs.replace(target.target, path_prefix=prefix) for prefix in sorted(longer))
-    return tuple(f'"{format_target_url(each)}"' for each in targets)
+
+    def target_of(cluster: ClusterBackups) -> Target:
+        folder = cluster.backups[0].key.rpartition("/")[0]
+        written = target_as_written(target, folder, cluster.backups)
+        return written or msgspec.structs.replace(target.target, path_prefix=cluster.path_prefix)
+
+    longer = {cluster.path_prefix: cluster for cluster in found if cluster.path_prefix != target.path_prefix}
+    return tuple(f'"{format_target_url(target_of(longer[prefix]))}"' for prefix in sorted(longer))
 
 
 def _here(target: OpenTarget, found: Sequence[ClusterBackups]) -> list[ClusterBackups]:

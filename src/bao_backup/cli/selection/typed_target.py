@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from urllib.parse import quote, unquote
 
+from bao_backup.core.catalog.spellings import backup_path
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import may_be_secret
 
@@ -15,9 +16,17 @@ _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 
 def url_of_option(target: str) -> str:
     """The URL for the value of --target. What is neither a folder nor spelled like one stays as it is."""
-    if "://" in target or may_be_secret(target):
-        return target
-    return target_url_of(target, os.environ)
+    if "://" not in target and not may_be_secret(target):
+        target = target_url_of(target, os.environ)
+    return folder_of_url(target) or target
+
+
+def folder_of_url(text: str) -> str:
+    """The URL of the cluster's folder, if the text is the URL of a backup or its receipt. Otherwise empty."""
+    path, mark, options = text.partition("?")
+    if "://" not in path or not backup_path(path):
+        return ""
+    return f"{path.rstrip('/').rpartition('/')[0]}{mark}{options}"
 
 
 def target_url_of(answer: str, environment: Mapping[str, str]) -> str:

@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.location import with_real_target
 from bao_backup.cli.selection.server import SelectedServer, ServerOptions, select_server
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.target_url import parse_target_url
@@ -34,6 +35,7 @@ def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunS
     if server is None:
         why = "no server is named"
         raise ConfigurationError("back up a server", why, hint="set BAO_ADDR, or give --address URL")
+    source = with_real_target(source, writes=True)
     namespace, name = cluster_of_target(source)
     folder = "" if source.credentials is None else absolute_name(source.credentials)
     return RunSettings(

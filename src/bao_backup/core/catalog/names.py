@@ -98,7 +98,7 @@ def checked_path_prefix(path_prefix: str) -> str:
         raise _unusable("path prefix", path_prefix, f"expected at most {_LONGEST_PATH_PREFIX} bytes")
     if folder != folder.strip():
         # Environment variables are read without surrounding white space, so it would be lost.
-        raise _unusable("path prefix", path_prefix, "expected no white space before or behind it")
+        raise _unusable("path prefix", path_prefix, "expected no leading or trailing white space")
     return folder
 
 
@@ -110,7 +110,7 @@ def checked_kind(kind: str) -> str:
     """
     words = kind.removesuffix("-")
     if words and not _KIND.fullmatch(words):
-        raise _unusable("kind", kind, 'expected lower-case words joined by dashes, as "pre-upgrade"')
+        raise _unusable("kind", kind, 'expected lower-case words joined by dashes, such as "pre-upgrade"')
     return words
 
 
@@ -137,7 +137,7 @@ def backup_key(prefix: str, taken: datetime, short_id: str, kind: str = "") -> s
         InternalError: a naive time or an id that is not 8 hex digits.
     """
     if kind != checked_kind(kind):
-        raise _unusable("kind", kind, "expected no dash behind it")
+        raise _unusable("kind", kind, "expected no trailing dash")
     if not _ID.fullmatch(short_id):
         raise InternalError("make a key", "the id is not 8 hex digits")
     name = "-".join(part for part in (kind, _stamp(taken), short_id) if part)
@@ -254,6 +254,17 @@ def parse_key(key: str, prefix: str) -> BackupName | None:
     if taken is None:
         return None
     return BackupName(prefix=prefix, taken=taken, id=found["id"], kind=found["kind"] or "")
+
+
+def short_name(key: str) -> str:
+    """The ID that `list` shows and commands accept: "5c7ad90e". The key of any other object stays as it is.
+
+    A break-glass copy keeps the digits of its original, so its ID has the class: "break-glass-5c7ad90e".
+    """
+    name = parse_key(key, key.rpartition("/")[0])
+    if name is None:
+        return key
+    return f"{name.kind}-{name.id}" if name.kind == BREAK_GLASS_KIND else name.id
 
 
 def backups_named_in(text: str) -> list[str]:

@@ -8,20 +8,12 @@ from datetime import UTC, datetime, time, timedelta
 from itertools import chain, groupby, islice, takewhile
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import (
-    KINDS_BY_NAME,
-    SNAPSHOT_SUFFIX,
-    checked_kind,
-    is_encrypted,
-    plain_key,
-)
+from bao_backup.core.catalog.names import KINDS_BY_NAME, checked_kind, is_encrypted
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
 
-#: The shortest part of a key for `find_backups`. A year alone ("2026") is too short.
-_SHORTEST_PART = 5
 #: The name of the class that has no prefix in keys.
 ORDINARY = "ordinary"
 EXPECTED_TIME = (
@@ -32,16 +24,27 @@ EXPECTED_TIME = (
 EXPECTED_FUTURE = EXPECTED_TIME.replace("how long ago", "how long from now")
 
 # RFC 3339. A space instead of the T is also allowed, since `list` prints it.
-_TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,6})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII)
+_TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII)
 #: A time as it stands in a backup's key. For Python and RE2.
 KEY_TIME = r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$"
 _DATE = re.compile(r"\d{4}-\d{2}-\d{2}", re.ASCII)
+# An age as tables print it: "2d 3h ago".
+_AGE = re.compile(r"[0-9.]+[a-z]+(?: [0-9]+[a-z]+)?(?: ago)?")
 _LONGEST_TEXT = 100
 
 
 def with_colons(text: str) -> str:
     """The time of a backup's key in RFC 3339. Any other text is returned as it is."""
     return re.sub(KEY_TIME, r"\1:\2:\3Z", text)
+
+
+def parse_instant(text: str) -> datetime | None:
+    """Parse a time in RFC 3339, as tables print it, or as in a key. Returns None for any other text."""
+    text = with_colons(text.upper())
+    try:
+        return datetime.fromisoformat(text).astimezone(UTC) if _TIME.fullmatch(text) else None
+    except (ValueError, OverflowError):
+        return None
 
 
 def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datetime:
@@ -52,13 +55,13 @@ def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datet
     Raises:
         ConfigurationError: `why` says what is expected.
     """
+    if moment := parse_instant(text):
+        return moment
     try:
-        if _TIME.fullmatch(with_colons(text)):
-            return datetime.fromisoformat(with_colons(text).upper()).astimezone(UTC)
         if _DATE.fullmatch(text):
             day = datetime.fromisoformat(text).date()
             return datetime.combine(day, time.max if end_of_day else time.min, UTC)
-        ago = parse_duration(text)
+        ago = parse_duration(text.removesuffix(" ago").replace(" ", "") if _AGE.fullmatch(text) else text)
         if ago >= timedelta():
             return now - ago
     except (ValueError, OverflowError, ConfigurationError):
@@ -81,23 +84,8 @@ def parse_future(text: str, now: datetime) -> datetime:
         except ConfigurationError:
             raise ConfigurationError(doing, EXPECTED_FUTURE) from None
     if end <= now:
-        raise ConfigurationError(doing, "expected one in the future")
+        raise ConfigurationError(doing, "expected a time in the future")
     return end
-
-
-def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBackup, ...]:
-    """Find backups by a full key, its last part, or a part that people copy from it.
-
-    Such a part is the short id at the end ("5c7ad90e"), or the start of the name ("2026-11-22T02").
-    """
-    backups = tuple(backups)
-    whole = tuple(b for b in backups if text in (b.key, b.key.rpartition("/")[2]))
-    # A backup has one name, whether this target encrypts it or not.
-    whole = whole or tuple(b for b in backups if f"/{plain_key(b.key)}".endswith(f"/{plain_key(text)}"))
-    if whole or len(text) < _SHORTEST_PART:
-        return whole
-    names = ((b, plain_key(b.key).rpartition("/")[2].removesuffix(SNAPSHOT_SUFFIX)) for b in backups)
-    return tuple(b for b, name in names if name.startswith(text) or name.endswith(f"-{text}"))
 
 
 def encryption_stopped(backups: Iterable[StoredBackup]) -> StoredBackup | None:

@@ -19,8 +19,15 @@ from bao_backup.core.catalog.selection import (
     candidates,
     describe_moved,
     describe_newer,
-    find_backups,
     good_backups,
+)
+from bao_backup.core.catalog.spellings import (
+    backup_path,
+    describe_candidates,
+    find_backups,
+    is_id_prefix,
+    key_in,
+    similar_backups,
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -28,6 +35,7 @@ from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundEr
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
+from bao_backup.flows.catalog.folders import describe_nearby
 from bao_backup.flows.catalog.fork_sides import find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.read import Readable, read_receipt
@@ -35,7 +43,7 @@ from bao_backup.flows.catalog.signatures import signer_of
 from bao_backup.ports import Reporter
 
 LATEST, OLDEST, RANDOM = "latest", "oldest", "random"
-_IF_MOVED = "if it was moved here, give its key in this folder: {}"
+_IF_MOVED = "if the backup was moved here, use its key in this folder: {}"
 
 
 def find_backup(
@@ -46,7 +54,7 @@ def find_backup(
     trusted: Sequence[PublicKey],
     reporter: Reporter,
 ) -> StoredBackup:
-    """Find the backup that `key` names, as `core.catalog.selection.find_backups` does.
+    """Find the backup that `key` names, as `core.catalog.spellings.find_backups` does.
 
     "latest", "oldest" and "random" find one of the good backups.
 
@@ -54,7 +62,7 @@ def find_backup(
         store: where the backups are.
         prefix: their folder in the store, for errors.
         backups: the backups of one cluster, newest first.
-        key: a full key, a part of one, or one of these words.
+        key: an ID, a key, another name of a backup, or one of these words.
         trusted: with any key here, only a backup that one of them signed is good.
         reporter: receives a warning for each backup that is skipped.
 
@@ -66,28 +74,36 @@ def find_backup(
     found = _choose(store, backups, key, trusted, reporter) if by_word else find_backups(backups, key)
     doing = f"find the backup {key} in {store.location}/{prefix}"
     if not found:
-        among = f"among {count_in_words(len(backups), 'backup')}"
-        why = f"no proven backup {among}" if by_word else f"no backup has this name {among}"
-        raise ObjectNotFoundError(doing, why, hint=_advise_on_unknown(backups, key))
+        raise _not_found(store, prefix, backups, key, doing)
     backup = only_match(found, doing)
     if backup.damaged:
         reporter.report(f"warning: {backup.key} is recorded as damaged")
     return backup
 
 
-def _advise_on_unknown(backups: Sequence[StoredBackup], key: str) -> str:
-    """A key from a log or a notification has the prefix of the folder that the backup was made in."""
-    folder, _, name = key.rpartition("/")
+def _not_found(
+    store: Readable, prefix: str, backups: Sequence[StoredBackup], key: str, doing: str
+) -> ObjectNotFoundError:
+    """The error for a name that matches nothing. Its hint names what the target has instead."""
+    by_word, among = key in {LATEST, OLDEST, RANDOM}, f"among {count_in_words(len(backups), 'backup')}"
+    why = f"no good backup {among}" if by_word else f"no backup has this name {among}"
+    # A key from a log or a notification has the prefix of the folder that the backup was made in.
+    folder, _, name = (backup_path(key) or key).rpartition("/")
     if folder and (namesakes := find_backups(backups, name)):
-        return _IF_MOVED.format(namesakes[0].key)
-    return "bao-backup list shows the keys"
+        return ObjectNotFoundError(doing, why, hint=_IF_MOVED.format(namesakes[0].key))
+    hint = "" if by_word and backups else describe_nearby(store, prefix, "" if by_word else name)
+    if not hint and not by_word and key.lower() in {LATEST, OLDEST, RANDOM}:
+        hint = f"did you mean {key.lower()}?"
+    if not hint and (similar := similar_backups(backups, key)):
+        hint = f"did you mean {describe_candidates(similar)}?"
+    return ObjectNotFoundError(doing, why, hint=hint or "bao-backup list shows the backups")
 
 
 def only_match(found: Sequence[StoredBackup], doing: str) -> StoredBackup:
     """The one backup that a name matches. Raises ConfigurationError if it matches several."""
-    if len({plain_key(backup.key) for backup in found}) > 1:
-        names = ", ".join(backup.key.rpartition("/")[2] for backup in found[:3])
-        raise ConfigurationError(doing, f"{len(found)} match: {names}", hint="give a longer part of the name")
+    if (count := len({plain_key(backup.key) for backup in found})) > 1:
+        why = f"{count} backups match: {describe_candidates(found)}"
+        raise ConfigurationError(doing, why, hint="name one of them")
     # A target may have one backup both plain and encrypted.
     return next((backup for backup in found if backup.good), found[0])
 
@@ -137,8 +153,8 @@ def complete_key(
     Only such a part needs a LIST. The name may also be that of another tool's snapshot, as for `find_other`.
     Raises as `find_backup`.
     """
-    if "/" not in key and not _is_found(store, key):  # an OpenBaoRestore may give the name alone
-        key = f"{prefix}/{key}"
+    if "/" in key or not _is_found(store, key):  # an OpenBaoRestore may give the name alone
+        key = key_in(prefix, key).removeprefix(f"{store.location}/")
     folder, _, name = key.rpartition("/")
     if is_backup_key(key):
         if folder != prefix:
@@ -150,6 +166,10 @@ def complete_key(
             store, prefix, catalogue(store.list(prefix), prefix), text, trusted, reporter
         ).key
     other = find_other(store, prefix, text)
+    if other is None and folder == prefix:
+        with suppress(StorageDeniedError):  # reading the key reports what is missing
+            backups = catalogue(store.list(prefix), prefix)
+            return find_backup(store, prefix, backups, text, trusted, reporter).key
     return other.key if other else key
 
 
@@ -158,7 +178,7 @@ def find_twin(store: Readable, prefix: str, key: str) -> str:
 
     A backup has one name, whether a target encrypts it or not.
     """
-    key = key if "/" in key else f"{prefix}/{key}"
+    key = key_in(prefix, key).removeprefix(f"{store.location}/")
     if not is_backup_key(key) or _is_found(store, key):
         return ""
     twin = stored_key(key, encrypted=not is_encrypted(key))
@@ -191,12 +211,10 @@ def find_readable(
     reporter: Reporter,
 ) -> StoredBackup:
     """As `find_backup`, or else another tool's snapshot with this key: for commands that only read."""
-    try:
+    # An object with exactly this name wins over a backup whose ID only starts with it.
+    other = find_other(store, prefix, key) if is_id_prefix(key) or not find_backups(backups, key) else None
+    if other is None:
         return find_backup(store, prefix, backups, key, trusted, reporter)
-    except ObjectNotFoundError:
-        other = find_other(store, prefix, key)
-        if other is None:
-            raise
     return StoredBackup(
         key=other.key, taken=other.modified, size=other.size, modified=other.modified, proven=False
     )
@@ -209,6 +227,7 @@ def find_other(store: Readable, prefix: str, text: str) -> Stored | None:
     """
     if text in {LATEST, OLDEST, RANDOM}:
         return None
+    text = text.removeprefix(f"{store.location}/").strip("/")
     for key in possible_keys(text, prefix, "/".join(prefix.split("/")[:-2])):
         # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
         with suppress(ObjectNotFoundError, StorageDeniedError, ConfigurationError):
@@ -251,7 +270,7 @@ def _choose(
     """The first good backup in the order that the word means."""
     good = list(good_backups(backups))
     if word != LATEST and (readable := [each for each in good if not each.archived]) and readable != good:
-        reporter.report(f"{word}: left out {count_in_words(len(good) - len(readable), 'archived backup')}")
+        reporter.report(f"{word}: skipped {count_in_words(len(good) - len(readable), 'archived backup')}")
         good = readable
     if word == OLDEST:
         good.reverse()

@@ -23,8 +23,8 @@ from bao_backup.core.catalog.selection import (
     describe_fault,
     describe_moved,
     describe_newer,
-    find_backups,
 )
+from bao_backup.core.catalog.spellings import find_backups, is_id_prefix
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import (
@@ -124,6 +124,14 @@ class Lookup:
     def named(self, text: str, *, stand_in: bool = True) -> Copies | None:
         """The backup of this name, or None. A deciding target that has it is enough: no other is awaited."""
         targets = self.targets
+        if is_id_prefix(text):
+            # Whether a prefix is unique must not depend on which target answers first.
+            answered = targets.wait_for(targets.names)
+            primary = next((target for target in answered if target.name == targets.names[0]), None)
+            if primary and find_other(primary.store, targets.prefix, text):
+                return None
+            if matches := find_backups((backup for target in answered for backup in target.backups), text):
+                text = only_match(matches, f"find the backup {text} in {targets.prefix}").key
         for names in (targets.deciding, targets.others):
             for target in targets.as_they_answer(names):
                 if matches := find_backups(target.backups, text):

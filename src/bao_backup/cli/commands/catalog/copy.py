@@ -21,6 +21,7 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.destination import open_destination
 from bao_backup.cli.selection.encryption import encrypt_option, identity_option, refuse_recipients
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, select_backups
+from bao_backup.cli.selection.typed_target import url_of_option
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.secondary import PRIMARY
@@ -98,8 +99,9 @@ def copy_command(
         identities = identities_in(source.identity_files) if into else ()
         selected = replace(select_backups(source), identities=identities)
         if into is not None and (":" in into or "/" in into or selected.spec is None):
-            check_same_keys(selected, into)
-            second = open_destination(source, selected, into, into_credentials)
+            url = url_of_option(into)
+            check_same_keys(selected, url)
+            second = open_destination(source, selected, url, into_credentials)
             return _order(source, selected, second, selection, None)
         refuse_recipients(source)
         if into_credentials is not None:

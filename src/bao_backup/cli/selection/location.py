@@ -1,0 +1,115 @@
+"""Opens the URL of --target, and accepts there the locations that commands print."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.system import read_secret_folder
+from bao_backup.blocking import within
+from bao_backup.core.documents.target_url import format_target_url, parse_target_url
+from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.storage.settings import CredentialFiles, find_credentials
+from bao_backup.executor.enclosing import EnclosingTarget, find_enclosing
+from bao_backup.executor.selected import OpenTarget
+from bao_backup.file_names import absolute_name
+from bao_backup.flows.catalog.folders import backups_by_folder
+from bao_backup.terminal.output import print_message
+
+if TYPE_CHECKING:
+    from bao_backup.cli.selection.cluster import ClusterSelection
+
+#: How long the folder is looked at, in seconds. The command itself reports a store that does not respond.
+_PROBE_SECONDS = 10.0
+
+
+def open_url(source: ClusterSelection) -> OpenTarget:
+    """Open the target of --target as it is typed. The store gets no request yet."""
+    target = parse_target_url(source.target or "").encrypting_to(source.recipients)
+    folder = "" if source.credentials is None else absolute_name(source.credentials)
+    credentials = read_secret_folder(folder) if folder else os.environ
+    if folder and target.provider.facts.remote and not find_credentials(credentials):
+        # The environment's credentials may belong to another store, so do not fall back to them.
+        why = "the folder has no credentials of a store, or only empty ones"
+        hint = "add a file for each credential, such as accessKeyId, or omit --credentials"
+        raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
+    again = (lambda: read_secret_folder(folder)) if folder else None
+    return OpenTarget(open_store(target, credentials, again), target, CredentialFiles(folder=folder))
+
+
+def with_real_target(source: ClusterSelection, *, writes: bool = False) -> ClusterSelection:
+    """The selection with the target and the cluster that a cluster's folder in --target stands for.
+
+    Any other selection is returned as it is. A folder that already has nested backups stays the target.
+    `writes`: the command stores a backup, so the cluster is never guessed.
+
+    Raises ConfigurationError that names the real target, where the folder does not settle the cluster.
+    """
+    if source.target is None:
+        return source
+    try:
+        source, found = within(_PROBE_SECONDS, lambda: _probe(source))
+    except (BaoBackupError, TimeoutError):
+        return source  # the command opens the target again, and reports the error
+    if found is None:
+        return source
+    if found.has_nested:
+        warn_of_nesting(found)
+        return source
+    cluster = _cluster_in(found, source.cluster, writes=writes)
+    if cluster and found.confirmed:
+        print_message(one_line(f"using {_options(found, cluster)}"))
+        return replace(source, target=found.url, cluster=cluster)
+    # A namespace and a path prefix may well have the same name.
+    elsewhere = not found.is_cluster and source.cluster and not cluster
+    if writes and (elsewhere or not found.confirmed):
+        print_message(one_line(f"warning: {_describe(found)}; to write there, give {_options(found)}"))
+        return source
+    doing = f"use {(source.target or '').partition('?')[0]} as a target"
+    raise ConfigurationError(doing, _describe(found), hint=f"give {_options(found, cluster)}")
+
+
+def warn_of_nesting(found: EnclosingTarget) -> None:
+    """Say that the folder holds two sets of backups, and that the command uses the inner one."""
+    inner = "this command uses the backups that are nested inside it"
+    print_message(
+        one_line(f"warning: {_describe(found)}, and {inner}; for the others, give {_options(found)}")
+    )
+
+
+def _probe(source: ClusterSelection) -> tuple[ClusterSelection, EnclosingTarget | None]:
+    opened = open_url(source)
+    typed = opened.target
+    # Azure's locations are printed as azure://ACCOUNT/CONTAINER/KEY, and typed without the account.
+    if opened.path_prefix and opened.store.location.endswith(f"://{typed.bucket}/{typed.bucket}"):
+        container, _, prefix = opened.path_prefix.partition("/")
+        url = format_target_url(msgspec.structs.replace(typed, bucket=container, path_prefix=prefix))
+        other = open_url(replace(source, target=url))
+        if not backups_by_folder(opened.store, opened.path_prefix) and backups_by_folder(other.store, prefix):
+            source, opened = replace(source, target=url), other
+    return source, find_enclosing(opened)
+
+
+def _cluster_in(found: EnclosingTarget, named: str | None, *, writes: bool) -> str:
+    """The one cluster of the folder that the options can mean. Empty if there is none."""
+    if named:
+        return next((name for name in found.clusters if named in {name, name.partition("/")[2]}), "")
+    is_settled = found.is_cluster or (len(found.clusters) == 1 and not writes)
+    return found.clusters[0] if is_settled else ""
+
+
+def _describe(found: EnclosingTarget) -> str:
+    if found.is_cluster:
+        return f"--target is the folder of the cluster {found.clusters[0]}"
+    return f"--target is the folder of a namespace, with {', '.join(found.clusters)}"
+
+
+def _options(found: EnclosingTarget, cluster: str = "") -> str:
+    name = cluster or (found.clusters[0] if len(found.clusters) == 1 else "NAMESPACE/NAME")
+    return shlex.join(("--target", found.url, "--cluster", name))
