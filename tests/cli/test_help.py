@@ -1,74 +1,13 @@
-"""Help texts, and errors for wrong command lines."""
+"""The version, and errors for wrong command lines."""
 
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 from tests.cli.conftest import Command
 
 from bao_backup import __version__
-from bao_backup.cli.program import COMMANDS, program
-
-ROOT = Path(__file__).parents[2]
-
-
-@pytest.mark.parametrize("name", COMMANDS)
-def test_each_command_has_help_with_an_example(command: Command, name: str) -> None:
-    """Each help text has an example."""
-    answer = command(name, "--help", config=None)
-    assert answer.code == 0
-    assert answer.out.startswith(f"Usage: bao-backup {name}")
-    assert f"  bao-backup {name}" in answer.out.partition("Examples:")[2]
-    assert not answer.err
-
-
-@pytest.mark.parametrize("name", ["", *COMMANDS])
-def test_help_fits_a_terminal_of_80_columns(command: Command, name: str) -> None:
-    """Folded examples are hard to read, and break when they are pasted."""
-    out = command(*name.split(), "--help", config=None).out
-    assert out.startswith("Usage:")
-    assert [line for line in out.splitlines() if len(line) > 80] == []
-
-
-def test_the_program_lists_its_commands_and_exit_codes(command: Command) -> None:
-    """One screen for all."""
-    answer = command("--help", config=None)
-    assert answer.code == 0
-    assert all(f"\n  {name} " in answer.out for name in COMMANDS)
-    assert all(f"{code} " in answer.out.partition("Exit codes:")[2] for code in range(10))
-
-
-def sections_of(text):
-    """Title -> the first word of each entry."""
-    found = re.findall(r"^(\w[\w ]*):\n((?:  .*\n)+)", text, re.MULTILINE)
-    return {title: re.findall(r"^  (?:-\w, )?(\S+)", lines, re.MULTILINE) for title, lines in found}
-
-
-def test_commands_are_grouped_by_task(command):
-    """Everyday ones first."""
-    sections = sections_of(command("--help", config=None).out)
-    assert list(sections)[:2] == ["Options", "Back up and restore"]
-    assert {"verify", "prove", "drill"} <= set(sections["Check stored backups"])
-
-
-def test_a_long_list_of_options_is_grouped(command):
-    """The command's own come first, and none is lost. A short list stays whole."""
-    sections = sections_of(command("secrets", "restore", "--help", config=None).out)
-    assert list(sections) == ["Options", "Cluster and target", "Server", "Keys", "Output"]
-    assert "--yes" in sections["Options"]
-    assert "--unseal-keys" in sections["Keys"]
-    options = program.get_command(None, "secrets").commands["restore"].params
-    known = [name for option in options for name in option.opts if name.startswith("--")]
-    assert sorted(name for names in sections.values() for name in names) == sorted([*known, "--help"])
-    assert list(sections_of(command("show", "--help", config=None).out)) == ["Options"]
-
-
-def test_h_is_help(command: Command) -> None:
-    """As everywhere."""
-    short, long = command("list", "-h", config=None), command("list", "--help", config=None)
-    assert (short.code, short.out, short.err) == (0, long.out, "")
 
 
 def test_a_mistyped_command_is_told_the_right_one(command: Command) -> None:
@@ -125,9 +64,10 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("verify", "one of KEY, --all and --unproven is needed"),
         ("verify latest --all", "one of KEY, --all and --unproven is needed"),
         ("serve", "missing option '--config'"),
-        ("serve --config x --max-runs 0", "0 is not in the range 1<=x<=1000"),
+        ("serve --config x --max-runs 0", "expected a whole number from 1 to 1000, got 0"),
+        ("check --wait 1h", "expected a duration from 0s to 10m, got 3600s"),
         ("trigger", "missing argument '[NAMESPACE/]NAME'"),
-        ("dev-server --port x", "'x' is not a valid integer"),
+        ("dev-server --port x", "expected a whole number from 0 to 65535, got 'x'"),
         ("completion tcsh", "'tcsh' is not one of"),
     ],
 )

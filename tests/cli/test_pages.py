@@ -76,7 +76,6 @@ def not_accepted(words: Sequence[str]) -> Sequence[str]:
         command = command.get_command(click.Context(command), name)
     if command is None:
         return [name]
-    # Commands keep the names of their help option from the first context.
     parent = click.Context(program, **program.context_settings)
     with suppress(click.exceptions.Exit), command.make_context(name, arguments, parent=parent) as context:
         return context.args

@@ -7,13 +7,15 @@ from collections.abc import Iterator
 import click
 from tests.project.tree import ROOT
 
-from bao_backup.cli.program import COMMANDS, NAME, program
+from bao_backup.cli.command_table import COMMANDS
+from bao_backup.cli.program import NAME, program
 
 PAGE = ROOT / "docs/reference/commands.md"
 HEAD = """\
 # Commands
 
-Every command with its options, as `bao-backup COMMAND --help` prints them. The page is generated.
+Every command with its options, as `bao-backup COMMAND --help` prints them. `-h` prints one screen, with the
+common options. The page is generated.
 [Everyday work](../how-to/everyday.md) explains what they have in common.
 """
 

@@ -25,8 +25,11 @@ _BACKUP_NAME = re.compile(r"[0-9a-f]{1,8}|(pre-[a-z]+-)?\d{4}-\d\d[\w-]*|.*\.sna
 
 #: For the help of the program.
 SUMMARY = """\
-Also understood: help [COMMAND], version, --json for -o json, --latest for the
-backup `latest`, restore BACKUP, and options before the command."""
+Aliases:
+  help [COMMAND]   --help              --json        --output json
+  version          --version           --latest      the backup "latest"
+  -y               --yes               --keep-last   --max-count
+  Options may also come before the command: bao-backup -c FILE list"""
 
 
 def add_option_aliases(command: click.Command) -> None:
@@ -36,6 +39,16 @@ def add_option_aliases(command: click.Command) -> None:
     for name, option in options_by_name(command).items():
         if name in OPTION_ALIASES and OPTION_ALIASES[name] not in option.opts:
             option.opts.append(OPTION_ALIASES[name])
+
+
+def describe_aliases(command: click.Command) -> dict[str, tuple[str, str]]:
+    """For the command's help: each alias that is no option -> the option it stands for, and its text."""
+    options, aliases = options_by_name(command), {}
+    if LATEST not in options and _backup_arguments(command):
+        aliases[LATEST] = "", 'Same as the backup name "latest".'
+    if "--output" in options:
+        aliases[JSON] = "--output", "Same as --output json."
+    return aliases
 
 
 def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
@@ -81,13 +94,17 @@ def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Seque
 
 def _with_latest_argument(parts: list[Part], command: click.Command) -> list[Part]:
     """Turn --latest into the argument `latest`."""
-    names = [parameter.name for parameter in command.params if isinstance(parameter, click.Argument)]
-    backups = _BACKUP_ARGUMENTS.intersection(names)
+    backups = _backup_arguments(command)
     latest = Part("", ("latest",))
     if len(backups) > 1:  # the order says which of them it is
         return [latest if _is(part, LATEST) else part for part in parts]
     others = [part for part in parts if not _is(part, LATEST)]
     return [latest, *others] if backups and others != parts else parts
+
+
+def _backup_arguments(command: click.Command) -> frozenset[str]:
+    names = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
+    return _BACKUP_ARGUMENTS.intersection(names)
 
 
 def _as_restore_option(part: Part) -> Part:
@@ -104,7 +121,9 @@ def _as_restore_option(part: Part) -> Part:
 
 def _refuse_restic_union(parts: Sequence[Part]) -> None:
     if {"--keep-last", "--max-age"} <= {part.words[0] for part in parts if part.parameter}:
-        why = "restic keeps a backup that either rule keeps, and bao-backup only one that both keep"
+        why = (
+            "restic keeps a backup that matches either rule, but bao-backup keeps only one that matches both"
+        )
         hint = "use --min-keep N to keep the newest N at any age, or --max-count N to keep at most N"
         raise ConfigurationError("combine --keep-last with --max-age", why, hint=hint)
 

@@ -16,7 +16,8 @@ from bao_backup import __version__
 from bao_backup.blocking import HAND_OVER
 from bao_backup.cli.aliases import SUMMARY, add_option_aliases, expand_aliases
 from bao_backup.cli.audit import add_audit
-from bao_backup.cli.help import group_options
+from bao_backup.cli.command_table import COMMANDS
+from bao_backup.cli.help.screens import add_help, short_help
 from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
 from bao_backup.cli.unquoted import refuse_split_secret
@@ -39,80 +40,30 @@ COMPLETE = "_BAO_BACKUP_COMPLETE"
 #: These run for months, and must see secrets that were rotated.
 _MANAGERS = frozenset({"serve", "operator"})
 
-#: Task -> command -> its module, and its line in the help. Everyday ones come first.
-TASKS = {
-    "Back up and restore": {
-        "backup": ("backup", "Back up one cluster once."),
-        "list": ("catalog.catalogue", "List the backups in a store."),
-        "show": ("catalog.show", "Show the receipt and the contents of one backup."),
-        "restore": ("restore.command", "Restore a backup into a cluster. Shows first what it overwrites."),
-        "secrets": ("barrier.secrets", "List, read, compare and restore single secrets of a backup."),
-        "browse": ("barrier.browse", "Read a backup with bao or vault, from a throwaway server."),
-        "download": ("catalog.download", "Download a backup into a file, and verify it."),
-        "root-token": ("root_token", "Make a root token from unseal keys, where no login is left."),
-    },
-    "Schedule": {
-        "status": ("manager.status", "Show the state of all clusters of a manager."),
-        "health": ("manager.health", "Say in one line whether all is backed up, for monitoring."),
-        "trigger": ("manager.trigger", "Ask the manager for a backup now."),
-        "serve": ("serve", "Schedule backups without Kubernetes."),
-        "operator": ("operator", "Schedule backups as Jobs on Kubernetes."),
-    },
-    "Check stored backups": {
-        "verify": ("catalog.verify", "Read stored backups again and verify them."),
-        "scrub": ("catalog.scrub", "Read stored backups again in turn, within a budget."),
-        "prove": ("barrier.prove", "Prove that the unseal keys open a whole backup."),
-        "drill": ("drill", "Restore a backup into a network-isolated server, and read it."),
-        "inspect": ("catalog.inspect", "Show the contents of a snapshot. Needs no key."),
-        "diff": ("catalog.diff", "Compare two backups. Needs no key."),
-        "report": ("catalog.report", "Report to an auditor what was backed up and proven."),
-    },
-    "Keep and delete": {
-        "prune": ("catalog.prune", "Apply the retention policy, or print its plan."),
-        "pin": ("catalog.pin", "Protect a backup from retention."),
-        "unpin": ("catalog.pin", "Let retention delete a backup again."),
-        "accept": ("catalog.accept", "Accept a backup that has shrunk."),
-        "discard": ("catalog.discard", "Remove a damaged or lost backup."),
-        "copy": ("catalog.copy", "Copy backups into a secondary target."),
-        "reseal": ("barrier.reseal", "Copy a backup under new unseal keys."),
-    },
-    "Set up": {
-        "init": ("init.command", "Write a first configuration, and try it at once."),
-        "check": ("check", "Test a configuration before the first scheduled backup."),
-        "notify": ("notify", "Send a trial message to the receivers of notifications."),
-        "policy": ("policy", "Print least-privilege permissions for the store and OpenBao."),
-        "convert": ("convert", "Turn the configuration of another backup tool into documents."),
-        "key": ("key", "Create a key that signs backups."),
-        "schema": ("schema", "Print the JSON Schema of documents, for editors."),
-        "crds": ("crds", "Print the CRDs of the documents, for Kubernetes."),
-        "completion": ("completion", "Print the shell's completion script."),
-        "dev-server": ("development", "Run a development server that speaks OpenBao's snapshot API."),
-    },
-}
-COMMANDS = {name: about for commands in TASKS.values() for name, about in commands.items()}
-
 EPILOG = f"""\b
 Examples:
-  bao-backup check --config clusters.yaml
+  bao-backup init
   bao-backup backup --config clusters.yaml
-  bao-backup list --config clusters.yaml --cluster default/vault
-  bao-backup verify --config clusters.yaml --all
-  bao-backup serve --config /etc/bao-backup
+  bao-backup list --config clusters.yaml
+  bao-backup restore latest --config clusters.yaml
+  bao-backup serve --config clusters.yaml
 
 \b
 {SUMMARY}
 
 \b
-Every option has a variable: BAO_BACKUP_RESTORE_DEADLINE is that of
-restore --deadline. BAO_BACKUP_CONFIG, _CLUSTER, _TARGET, _CREDENTIALS,
-_SECRETS, _STATE, _IDENTITY, _ENCRYPT_TO and _VERBOSE count for all commands.
+Environment:
+  Every option has a variable, such as BAO_BACKUP_RESTORE_DEADLINE for
+  restore --deadline. These apply to all commands: BAO_BACKUP_CONFIG, _CLUSTER,
+  _TARGET, _CREDENTIALS, _SECRETS, _STATE, _IDENTITY, _ENCRYPT_TO and _VERBOSE.
 
 \b
 Exit codes:
-  0 done          3 no leader        6 verification
-  1 configuration 4 snapshot or      7 interrupted
-    or usage        restore call     8 internal error
-  2 login         5 storage          9 restore outcome unknown
+  0  success                          5  storage error
+  1  wrong configuration or usage     6  verification failed
+  2  login failed                     7  interrupted
+  3  no leader                        8  internal error
+  4  snapshot or restore call failed  9  restore outcome unknown
 """
 
 
@@ -131,7 +82,7 @@ class Commands(click.Group):
         add_option_aliases(command)
         add_audit(command, cmd_name)
         bound_paths(command)
-        group_options(command)
+        add_help(command)
         return command
 
     def resolve_command(
@@ -150,12 +101,6 @@ class Commands(click.Group):
             refuse_split_secret(command, words)
             ctx.with_resource(warn_of_ignored_variables(command, name or "", COMMANDS, words))
         return name, command, words
-
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002 - click's signature
-        width = max(map(len, COMMANDS))
-        for task, commands in TASKS.items():
-            with formatter.section(task):
-                formatter.write_dl([(name.ljust(width), words) for name, (_, words) in commands.items()])
 
 
 def add_variables(command: click.Command, name: str) -> None:
@@ -192,7 +137,7 @@ def _print_version(context: click.Context, _: click.Parameter, wanted: bool) -> 
 @click.command(
     cls=Commands,
     epilog=EPILOG,
-    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
+    context_settings={"max_content_width": 82},
 )
 @click.option(
     "--version",
@@ -200,10 +145,13 @@ def _print_version(context: click.Context, _: click.Parameter, wanted: bool) -> 
     is_eager=True,
     expose_value=False,
     callback=_print_version,
-    help="Show the version and its commit, and exit.",
+    help="Show the version and its commit.",
 )
 def program() -> None:
-    """Back up OpenBao and HashiCorp Vault, and prove every backup."""
+    """Back up OpenBao and HashiCorp Vault, test the backups, and restore them."""
+
+
+add_help(program)
 
 
 def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) -> int:
@@ -219,7 +167,7 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
             hints.enter_context(completing_hints(partial(_complete_hints, arguments)))
             return _dispatch(arguments, Invocation(verbose, restore_retry, tuple(arguments)))
         except NoArgsIsHelpError as error:
-            error.show()
+            click.echo(short_help(error.ctx), err=True)
             return 1
         except BrokenPipeError:
             # The reader of our output has closed the pipe.

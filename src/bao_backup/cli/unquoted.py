@@ -14,6 +14,7 @@ from functools import partial
 import click
 
 from bao_backup.blocking import within
+from bao_backup.cli.help.options import with_plain_range
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import NOT_SHOWN, may_be_secret
 
@@ -48,8 +49,8 @@ def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
         if file in known or following.partition("=")[0] in known or file.startswith("age1"):
             continue
         if _is_unknown(file) and _is_unknown(following):
-            why = "there is no such file, and more words follow; none is shown, as they may be a secret"
-            hint = "give the name of a file and not its content; quote a name with spaces"
+            why = "the file does not exist, and more words follow its name; they are hidden as a possible secret"
+            hint = "pass the file's name, not its content; quote a name that has spaces"
             raise ConfigurationError(f"read the file of {name}", why, hint=hint)
 
 
@@ -58,6 +59,8 @@ def usage_message(error: click.ClickException) -> str:
     message = error.format_message()
     if isinstance(error, click.NoSuchOption):  # a key in PEM begins with dashes
         return f"No such option {NOT_SHOWN}" if _is_withheld(error.option_name) else message
+    if isinstance(error, click.BadParameter) and error.param is not None:
+        return with_plain_range(message, error.param.type)
     surplus = re.fullmatch(r"(Got unexpected extra arguments?) \((.*)\)", message, re.DOTALL)
     if surplus and any(map(_is_withheld, surplus[2].split())):
         return f"{surplus[1]} {NOT_SHOWN}"

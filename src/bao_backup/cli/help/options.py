@@ -1,0 +1,100 @@
+"""Describes options for people, without click's names for types and its notation for ranges."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+from typing import Any, NamedTuple
+
+import click
+
+from bao_backup.core.schedule.duration import format_duration
+
+_WRONG_NUMBER = re.compile(r"(?:(?P<number>\S+) is not in the range|(?P<text>['\"].*) is not a valid) .*")
+_END_OF_CLAUSE = re.compile(r"(?<!e\.g)[.;] ")
+
+
+class OptionHelp(NamedTuple):
+    """One entry in a list of options."""
+
+    #: The option's own long name.
+    name: str
+    #: All its names, and the placeholder of its value: "-c, --config PATH".
+    usage: str
+    text: str
+
+    @property
+    def summary(self) -> str:
+        """The text up to the first full stop or semicolon."""
+        return _END_OF_CLAUSE.split(self.text, maxsplit=1)[0].removesuffix(".") + "."
+
+
+def describe_option(option: click.Option, context: click.Context) -> OptionHelp:
+    """The entry of an option."""
+    name = next((name for name in option.opts if name.startswith("--")), option.opts[0])
+    usage = ", ".join(sorted(option.opts, key=lambda name: name.startswith("--")))
+    usage = " / ".join([usage, *option.secondary_opts])
+    if not option.is_flag:
+        usage += f" {_placeholder(option, name, context)}"
+    sentences = [" ".join((option.help or "").split())]
+    kind = option.type
+    if isinstance(kind, click.IntRange | click.FloatRange) and kind.max is not None:
+        sentences.append(f"At most {_format_value(kind, kind.max)}.")
+    if option.show_default:
+        sentences.append(f"Default: {_default_of(option, context)}.")
+    if option.required:
+        sentences.append("Required.")
+    return OptionHelp(name, usage, " ".join(sentences))
+
+
+def with_plain_range(message: str, kind: click.ParamType[Any]) -> str:
+    """Reword click's complaint about a number. Any other message stays as it is."""
+    found = _WRONG_NUMBER.search(message)
+    if found is None or not isinstance(kind, click.IntRange | click.FloatRange):
+        return message
+    value = found["text"] or found["number"]
+    if found["number"] and _is_duration(kind):
+        value = f"{float(value):g}s"
+    return f"{message[: found.start()]}expected {_describe_range(kind)}, got {value}."
+
+
+def _describe_range(kind: click.IntRange | click.FloatRange) -> str:
+    """The values that the type accepts: "a whole number from 1 to 200"."""
+    what = "a duration" if _is_duration(kind) else "a whole number"
+    low, high = (None if bound is None else _format_value(kind, bound) for bound in (kind.min, kind.max))
+    if low and high and not kind.min_open and not kind.max_open:
+        return f"{what} from {low} to {high}"
+    bounds = [
+        *([f"{'more than' if kind.min_open else 'at least'} {low}"] if low else []),
+        *([f"{'less than' if kind.max_open else 'at most'} {high}"] if high else []),
+    ]
+    return f"{what} of {' and '.join(bounds)}" if bounds else what
+
+
+def _placeholder(option: click.Option, name: str, context: click.Context) -> str:
+    if isinstance(option.type, click.Choice) and not option.metavar:
+        return option.make_metavar(context).strip("[]{}")
+    if isinstance(option.type, click.IntRange) and not option.metavar:
+        return "N"
+    placeholder = option.make_metavar(context)
+    return name.rpartition("-")[2].upper() if placeholder == "TEXT" else placeholder
+
+
+def _default_of(option: click.Option, context: click.Context) -> str:
+    if isinstance(option.show_default, str):
+        return option.show_default
+    default = option.get_default(context)
+    if option.secondary_opts:
+        return (option.opts if default else option.secondary_opts)[0]
+    text = _format_value(option.type, default)
+    return f'"{text}"' if " " in text else text
+
+
+def _format_value(kind: click.ParamType[Any], value: Any) -> str:
+    if _is_duration(kind) and not isinstance(value, str):
+        return format_duration(timedelta(seconds=value))
+    return str(value)
+
+
+def _is_duration(kind: click.ParamType[Any]) -> bool:
+    return kind.name == "duration"

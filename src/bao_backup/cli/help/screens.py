@@ -1,0 +1,163 @@
+"""Prints the help of a command: one screen for `-h`, and everything for `--help`."""
+
+from __future__ import annotations
+
+import inspect
+import textwrap
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+import click
+
+from bao_backup.cli.aliases import describe_aliases
+from bao_backup.cli.command_table import COMMANDS, COMMON_COMMANDS, TASKS
+from bao_backup.cli.help.examples import Epilog
+from bao_backup.cli.help.options import OptionHelp, describe_option
+from bao_backup.cli.help.sections import COMMON_OPTIONS, OWN, SECTIONS, SHORT_LIST, TITLES
+
+#: The short help shows as many examples as fit into this height.
+SCREEN_LINES = 30
+#: Longer names of options get a line of their own.
+_NAME_COLUMNS = 26
+
+
+def _print_short_help(context: click.Context, _: click.Parameter, wanted: bool) -> None:
+    if wanted and not context.resilient_parsing:
+        click.echo(short_help(context))
+        context.exit()
+
+
+_SHORT_HELP = click.Option(
+    ["-h"],
+    is_flag=True,
+    is_eager=True,
+    expose_value=False,
+    allow_from_autoenv=False,
+    callback=_print_short_help,
+    help="Show the short help.",
+)
+
+
+def add_help(command: click.Command) -> None:
+    """Give this command, and those below it, both kinds of help. May be repeated."""
+    for below in command.commands.values() if isinstance(command, click.Group) else ():
+        add_help(below)
+    # As with click's --help, the option stays out of `params`, so that it gets no variable.
+    command.get_params = partial(_with_short_help, command)  # type: ignore[method-assign]
+    command.format_help = _format_full_help  # type: ignore[method-assign,assignment]
+
+
+def short_help(context: click.Context) -> str:
+    """The purpose, the first examples, and the common options or subcommands."""
+    command = context.command
+    head, tail = context.make_formatter(), context.make_formatter()
+    _write_purpose(context, head)
+    if isinstance(command, click.Group):
+        _write_commands(command, context, tail, common_only=True)
+        rest = f"Run '{context.command_path} COMMAND -h' for one command. --help shows everything."
+    else:
+        _write_list(tail, "Common options", ((entry.usage, entry.summary) for entry in _common(context)))
+        rest = f"Run '{context.command_path} --help' for all options, examples and details."
+    before = [*head.getvalue().splitlines(), "", "Examples:"]
+    after = [*(["", *tail.getvalue().splitlines()] if tail.buffer else []), "", rest]
+    examples = Epilog.parse(command.epilog).first_examples(SCREEN_LINES - len(before) - len(after))
+    return "\n".join([*before, *examples, *after])
+
+
+def _with_short_help(command: click.Command, context: click.Context) -> list[click.Parameter]:
+    *parameters, full_help = type(command).get_params(command, context)
+    if isinstance(full_help, click.Option):
+        full_help.help = "Show the full help."
+    return [*parameters, _SHORT_HELP, full_help]
+
+
+def _format_full_help(context: click.Context, formatter: click.HelpFormatter) -> None:
+    command = context.command
+    epilog = Epilog.parse(command.epilog)
+    _write_purpose(context, formatter)
+    formatter.write(f"\n{epilog.examples}\n")
+    if description := _paragraphs_of(command)[1:]:
+        with formatter.section("Description"):
+            filled = (_fill(paragraph, formatter.width, "  ", "  ") for paragraph in description)
+            formatter.write("\n\n".join(filled) + "\n")
+    if isinstance(command, click.Group):
+        _write_commands(command, context, formatter, common_only=False)
+    entries = _entries(context)
+    is_long = sum(isinstance(parameter, click.Option) for parameter in command.params) > SHORT_LIST
+    for title in (OWN, *SECTIONS):
+        listed = (entry for entry in entries if title == (TITLES.get(entry.name, OWN) if is_long else OWN))
+        _write_list(formatter, title, ((entry.usage, entry.text) for entry in listed))
+    if epilog.notes:
+        formatter.write(f"\n{epilog.notes}\n")
+
+
+def _write_purpose(context: click.Context, formatter: click.HelpFormatter) -> None:
+    context.command.format_usage(context, formatter)
+    formatter.write(f"\n{_fill(_paragraphs_of(context.command)[0], formatter.width)}\n")
+
+
+def _write_commands(
+    group: click.Group, context: click.Context, formatter: click.HelpFormatter, *, common_only: bool
+) -> None:
+    if context.parent is not None:
+        rows = ((name, _paragraphs_of(command)[0]) for name, command in group.commands.items())
+        _write_list(formatter, "Commands", rows)
+    elif common_only:
+        _write_list(formatter, "Common commands", ((name, COMMANDS[name][1]) for name in COMMON_COMMANDS))
+        with formatter.section("Other commands"):
+            others = ", ".join(name for name in COMMANDS if name not in COMMON_COMMANDS)
+            formatter.write(_fill(others, formatter.width, "  ", "  ") + "\n")
+    else:
+        width = max(map(len, COMMANDS))
+        for task, commands in TASKS.items():
+            _write_list(formatter, task, ((name.ljust(width), text) for name, (_, text) in commands.items()))
+
+
+def _write_list(formatter: click.HelpFormatter, title: str, rows: Iterable[tuple[str, str]]) -> None:
+    if listed := list(rows):
+        width = max((len(name) for name, _ in listed if len(name) <= _NAME_COLUMNS), default=_NAME_COLUMNS)
+        with formatter.section(title):
+            for name, text in listed:
+                _write_row(formatter, name, text, width)
+
+
+def _write_row(formatter: click.HelpFormatter, name: str, text: str, width: int) -> None:
+    """Unlike click's lists, this breaks no option's name at a hyphen."""
+    first, indent = f"  {name:<{width}}  ", " " * (width + 4)
+    if len(name) > width:
+        formatter.write(f"  {name}\n")
+        first = indent
+    formatter.write(_fill(text, formatter.width, first, indent) + "\n")
+
+
+def _fill(text: str, width: int, first: str = "", indent: str = "") -> str:
+    return textwrap.fill(
+        " ".join(text.split()),
+        width,
+        initial_indent=first,
+        subsequent_indent=indent,
+        break_on_hyphens=False,
+        break_long_words=False,
+    )
+
+
+def _paragraphs_of(command: click.Command) -> list[str]:
+    return inspect.cleandoc(command.help or "").split("\n\n")
+
+
+def _entries(context: click.Context) -> list[OptionHelp]:
+    """All options of the command. An alias follows the option that it stands for, or leads the list."""
+    options = (option for option in context.command.get_params(context) if isinstance(option, click.Option))
+    entries = [describe_option(option, context) for option in options if not option.hidden]
+    for alias, (option, text) in describe_aliases(context.command).items():
+        names = [entry.name for entry in entries]
+        entries.insert(names.index(option) + 1 if option else 0, OptionHelp(alias, alias, text))
+    return entries
+
+
+def _common(context: click.Context) -> Sequence[OptionHelp]:
+    entries = {entry.name: entry for entry in _entries(context)}
+    path = context.command_path.partition(" ")[2]
+    if path in COMMON_OPTIONS:
+        return [entries[name] for name in COMMON_OPTIONS[path].split() if name in entries]
+    return [entry for name, entry in entries.items() if name not in {"--verbose", "-h", "--help"}]
