@@ -57,7 +57,7 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("list --outptu json", "no such option '--outptu'; did you mean '--output'?"),
         ("list --output xml", "'xml' is not one of 'table', 'json'"),
         ("list surplus", "got unexpected extra argument (surplus)"),
-        ("list --state good", "'good' is not one of 'proven', 'unproven'"),
+        ("list --state good", "'good' is not one of 'stored', 'unproven'"),
         ("show", "missing argument 'KEY'"),
         ("download latest", "missing argument 'FILE'"),
         ("inspect", "missing argument 'FILE|KEY'"),

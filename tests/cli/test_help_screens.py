@@ -15,6 +15,7 @@ from bao_backup.cli.program import program
 
 
 def walk(path, command):
+    """The command and all those below it, each with its path."""
     yield path, command
     if isinstance(command, click.Group):
         context = click.Context(command)
@@ -48,6 +49,7 @@ def sections_of(text):
 
 @pytest.mark.parametrize("path", TREE)
 def test_the_short_help_fits_a_screen(help_of, path):
+    """Usage, purpose, whole examples, and where the rest is."""
     text = help_of(f"{path} -h")
     usage, purpose, examples, *_, last = text.split("\n\n")
     assert len(text.splitlines()) <= 32
@@ -61,6 +63,7 @@ def test_the_short_help_fits_a_screen(help_of, path):
 
 @pytest.mark.parametrize("path", TREE)
 def test_the_full_help_has_everything_and_examples_first(help_of, path):
+    """No option, and no word of the docstring or the epilog, is lost."""
     text = help_of(f"{path} --help")
     assert help_of(f"help {path}") == text
     assert text.split("\n\n")[2].startswith("Examples:\n")
@@ -74,6 +77,7 @@ def test_the_full_help_has_everything_and_examples_first(help_of, path):
 @pytest.mark.parametrize("flag", ["-h", "--help"])
 @pytest.mark.parametrize("path", TREE)
 def test_help_has_80_columns_and_no_notation_of_click(help_of, path, flag):
+    """Folded examples break when they are pasted. An installation has no docs folder."""
     text = help_of(f"{path} {flag}")
     assert [line for line in text.splitlines() if len(line) > 80] == []
     assert NOTATION.findall(text) == []
@@ -81,6 +85,7 @@ def test_help_has_80_columns_and_no_notation_of_click(help_of, path, flag):
 
 
 def test_each_long_list_has_common_options_that_exist():
+    """A renamed option would silently leave the short help."""
     long = {path for path, command in TREE.items() if len(command.params) > SHORT_LIST}
     assert long <= COMMON_OPTIONS.keys()
     for path, names in COMMON_OPTIONS.items():
@@ -100,10 +105,11 @@ def test_a_long_list_of_options_is_grouped(help_of):
 
 
 def test_the_program_lists_its_commands_from_init_on(help_of):
+    """Both kinds of help name every command, and describe those that are easily confused."""
     short, full = help_of("-h"), help_of("--help")
     assert sections_of(short)["Common commands"] == list(COMMON_COMMANDS)
     assert set(COMMANDS) <= set(re.split(r"[\s,]", short))
-    assert re.findall(r"^  ([a-z-]+)  +[A-Z]", full, re.MULTILINE) == list(COMMANDS)
+    assert re.findall(r"^  ([a-z-]+)  +[A-Z]", full.partition("Options:")[0], re.MULTILINE) == list(COMMANDS)
     assert COMMON_COMMANDS[0] == next(iter(COMMANDS)) == "init"
     assert {"verify", "scrub", "prove", "drill", "show", "inspect"} <= set(COMMON_COMMANDS)
     assert all(f" {code}  " in full.partition("Exit codes:")[2] for code in range(10))
@@ -123,11 +129,13 @@ def test_the_program_lists_its_commands_from_init_on(help_of):
     ],
 )
 def test_aliases_limits_and_defaults_are_shown(help_of, line, shown):
+    """In words."""
     assert shown in " ".join(help_of(line).split())
 
 
 @pytest.mark.parametrize("value", ["-1", "many"])
 def test_no_wrong_number_is_reported_in_the_notation_of_click(command, value):
+    """For every option that takes a number."""
     numbers = [
         (path, option.opts[0])
         for path, leaf in TREE.items()
@@ -144,6 +152,7 @@ def test_no_wrong_number_is_reported_in_the_notation_of_click(command, value):
 
 
 def test_notes_are_told_from_examples():
+    """The short help never cuts an example, and shows none that needs its introduction."""
     examples = "Examples:\n  bao-backup a \\\n    --b\n  bao-backup c\n\nElse:\n  bao-backup d"
     epilog = Epilog.parse(f"\b\n{examples}\n\n\b\nCodes:\n  0 OK\n")
     assert epilog == (examples, "Codes:\n  0 OK")
@@ -152,6 +161,7 @@ def test_notes_are_told_from_examples():
 
 
 def test_the_help_of_the_program_imports_no_command():
+    """It must work without the extras, and start quickly."""
     script = (
         "import sys; from bao_backup.cli.main import main; main(['-h']); main(['--help']);"
         "sys.exit(any(name.startswith('bao_backup.cli.commands') for name in sys.modules))"

@@ -26,10 +26,13 @@ _BACKUP_NAME = re.compile(r"[0-9a-f]{1,8}|(pre-[a-z]+-)?\d{4}-\d\d[\w-]*|.*\.sna
 #: For the help of the program.
 SUMMARY = """\
 Aliases:
-  help [COMMAND]   --help              --json        --output json
-  version          --version           --latest      the backup "latest"
-  -y               --yes               --keep-last   --max-count
-  Options may also come before the command: bao-backup -c FILE list"""
+  help [COMMAND]  Same as --help.
+  version         Same as --version.
+  --json          Same as --output json.
+  --latest        Same as the backup name "latest".
+  -y              Same as --yes.
+  --keep-last N   Same as --max-count N.
+  Options such as --config may also come before the command."""
 
 
 def add_option_aliases(command: click.Command) -> None:
@@ -121,9 +124,7 @@ def _as_restore_option(part: Part) -> Part:
 
 def _refuse_restic_union(parts: Sequence[Part]) -> None:
     if {"--keep-last", "--max-age"} <= {part.words[0] for part in parts if part.parameter}:
-        why = (
-            "restic keeps a backup that matches either rule, but bao-backup keeps only one that matches both"
-        )
+        why = "restic keeps a backup that matches either rule, but bao-backup requires both to match"
         hint = "use --min-keep N to keep the newest N at any age, or --max-count N to keep at most N"
         raise ConfigurationError("combine --keep-last with --max-age", why, hint=hint)
 

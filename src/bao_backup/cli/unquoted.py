@@ -49,7 +49,7 @@ def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
         if file in known or following.partition("=")[0] in known or file.startswith("age1"):
             continue
         if _is_unknown(file) and _is_unknown(following):
-            why = "the file does not exist, and more words follow its name; they are hidden as a possible secret"
+            why = "no such file, and more words follow; none is shown, as they may be a secret"
             hint = "pass the file's name, not its content; quote a name that has spaces"
             raise ConfigurationError(f"read the file of {name}", why, hint=hint)
 
@@ -60,7 +60,7 @@ def usage_message(error: click.ClickException) -> str:
     if isinstance(error, click.NoSuchOption):  # a key in PEM begins with dashes
         return f"No such option {NOT_SHOWN}" if _is_withheld(error.option_name) else message
     if isinstance(error, click.BadParameter) and error.param is not None:
-        return with_plain_range(message, error.param.type)
+        return message.replace(error.message, with_plain_range(error.message, error.param.type))
     surplus = re.fullmatch(r"(Got unexpected extra arguments?) \((.*)\)", message, re.DOTALL)
     if surplus and any(map(_is_withheld, surplus[2].split())):
         return f"{surplus[1]} {NOT_SHOWN}"

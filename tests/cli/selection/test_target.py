@@ -123,7 +123,7 @@ def test_a_configuration_of_the_environment_gives_way(
         ("list --target file:///x --class No", "expected lower-case words"),
         ("verify latest --target file:///x --since 1h", "need --all or --unproven"),
         ("prune --target file:///x --max-age 0", "expected a duration of more than 0"),
-        ("prune --target file:///x --max-count 0", "0 is not in the range x>=1"),
+        ("prune --target file:///x --max-count 0", "expected a whole number of at least 1, got 0"),
     ],
 )
 def test_options_that_do_not_go_together(command: Command, options: str, why: str) -> None:

@@ -10,7 +10,7 @@ import click
 
 from bao_backup.core.schedule.duration import format_duration
 
-_WRONG_NUMBER = re.compile(r"(?:(?P<number>\S+) is not in the range|(?P<text>['\"].*) is not a valid) .*")
+_WRONG_NUMBER = re.compile(r"(?:(?P<number>\S+) is not in the range|(?P<text>.*) is not a valid) .*")
 _END_OF_CLAUSE = re.compile(r"(?<!e\.g)[.;] ")
 
 
@@ -49,13 +49,13 @@ def describe_option(option: click.Option, context: click.Context) -> OptionHelp:
 
 def with_plain_range(message: str, kind: click.ParamType[Any]) -> str:
     """Reword click's complaint about a number. Any other message stays as it is."""
-    found = _WRONG_NUMBER.search(message)
+    found = _WRONG_NUMBER.fullmatch(message)
     if found is None or not isinstance(kind, click.IntRange | click.FloatRange):
         return message
     value = found["text"] or found["number"]
     if found["number"] and _is_duration(kind):
         value = f"{float(value):g}s"
-    return f"{message[: found.start()]}expected {_describe_range(kind)}, got {value}."
+    return f"expected {_describe_range(kind)}, got {value}."
 
 
 def _describe_range(kind: click.IntRange | click.FloatRange) -> str:

@@ -44,7 +44,7 @@ Examples:
   bao-backup copy --target s3://backups/team-a --into file:///mnt/tape \\
     --since 7d
 Run it again, from cron for example: it copies what is new since then. Or let
-a manager do it: see docs/how-to/targets.md.
+a manager do it, with spec.backup.secondaryTargets.
 If the first target is lost, all commands work with the secondary one:
   bao-backup restore --target s3://backups-elsewhere --latest
 """
