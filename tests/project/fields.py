@@ -71,8 +71,8 @@ FORMS = {
 SAME = {"retentionPolicy": "retention", "target.s3.tags": "tags", "target.s3.storageClass": "storageClass"}
 #: Rules that repeat the field's description, or options.md.
 REPEATED = re.compile(
-    r"none with provider|only with (provider (file|gcs|azure)|method)|: they are the same"
-    r"|with SSE-C|without naming a scope|can be read at once"
+    r"no value with provider|only with (provider (file|gcs|azure)|method)|or its alias"
+    r"|SSE-C is not supported|cannot specify a scope|with immediate access"
 )
 
 Schema = Mapping[str, Any]

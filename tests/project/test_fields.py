@@ -14,4 +14,4 @@ def test_a_rule_stands_beside_its_field() -> None:
     """The sentence of the reader's error and of the CRD."""
     lines = [line for line in page().splitlines() if line.startswith("| `target.s3.stsEndpoint`")]
     assert len(lines) == 1
-    assert "a URL with https." in lines[0]
+    assert "an https URL." in lines[0]

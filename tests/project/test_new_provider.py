@@ -123,4 +123,4 @@ def test_a_new_provider(tmp_path: Path) -> None:
         "['expected only with provider azure']",
         "['store', 'server', 'lifecycle']",
     ]
-    assert "expected none with provider tray: trays have none" in run("-m", "bao_backup", "crds")
+    assert "expected no value with provider tray: trays have none" in run("-m", "bao_backup", "crds")

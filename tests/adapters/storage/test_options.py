@@ -66,7 +66,7 @@ def test_an_option_is_there_or_refused_with_its_reason(
     problems = problems_of(document({**document_of(provider), f"{TARGET}.{field}": value}))
     why = provider.facts.lacks.get(field)
     if why is not None:
-        assert problems == {f"{TARGET}.{field}": f"expected none with provider {provider}: {why}"}
+        assert problems == {f"{TARGET}.{field}": f"expected no value with provider {provider}: {why}"}
         return
     assert problems == {}
     target = Target(

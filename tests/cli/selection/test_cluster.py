@@ -37,7 +37,10 @@ def test_a_file_that_describes_no_cluster(command: Command, world: World, text: 
 @pytest.mark.parametrize(
     ("change", "whys"),
     [
-        ({"scedule": "0 2 * * *"}, ["spec.backup.scedule", "did you mean schedule?"]),
+        (
+            {"scedule": "0 2 * * *"},
+            ["spec.backup.scedule", 'unknown field "scedule". Did you mean "schedule"?'],
+        ),
         ({"schedule": "0 25 * * *", "retention": {"maxCount": "two"}}, ["schedule: Bad hour", "maxCount"]),
         ({"target": {"provider": "tape"}}, ["spec.backup.target.provider"]),
         ({"tokenSecretRef": None}, ["spec.backup.auth: expected a login"]),

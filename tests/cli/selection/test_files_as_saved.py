@@ -80,7 +80,7 @@ def test_an_error_names_the_cause(policy, old, new, part):
         (LIST.replace("10", "010"), "c.yaml:17: spec.backup.retention.maxCount: YAML reads 010 as 8"),
         (
             CLEAN + "  pause: true\n",
-            "c.yaml:14: spec.pause: this field is ignored; did you mean spec.paused?",
+            'c.yaml:14: spec.pause: unknown field, ignored. Did you mean "spec.paused"?',
         ),
         (CLEAN + "\u00a0\u00a0paused: true\n", "its name has a no-break space"),
         (

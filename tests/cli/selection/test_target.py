@@ -115,7 +115,7 @@ def test_a_configuration_of_the_environment_gives_way(
         ("list --config c.yaml --target file:///x", "--config and --target both name a location"),
         ("list --config c.yaml --credentials x", "--credentials needs --target"),
         ("list --target s3://b --credentials nowhere.env", "nowhere.env: no such file"),
-        ("list --target s3://me:hidden@b", "a user name or a password"),
+        ("list --target s3://me:hidden@b", "a user name or password"),
         ("list --target file:///x --all-clusters --cluster a", "--cluster names one"),
         ("list --target file:///x --latest --state unproven", "--latest always selects a stored backup"),
         ("list --target file:///x --since 7x", "how long ago as"),

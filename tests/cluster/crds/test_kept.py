@@ -280,4 +280,4 @@ def test_kubectl_shows_what_matters(server: Server) -> None:
     assert KEY not in narrow
     assert "StorageDenied" in wide
     assert KEY in wide
-    assert "Bytes of each part" in explained
+    assert "Size of each part" in explained

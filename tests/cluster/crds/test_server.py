@@ -122,7 +122,7 @@ def test_the_message_says_what_is_expected(server: Server) -> None:
     }
     told = server.wrong_fields(document(changes))
     assert "five fields" in told["spec.backup.schedule"]
-    assert "expected a bucket's name" in told["spec.backup.target.bucket"]
+    assert "expected a bucket name" in told["spec.backup.target.bucket"]
     assert "expected a duration" in told["spec.backup.retention.maxAge"]
     between = server.wrong_fields(document({"spec.backup.target.gcs": {}}))
     # Older API servers name the type, too.

@@ -142,7 +142,7 @@ def test_another_version_is_refused_by_its_number(version: int) -> None:
     error = refusal(json.dumps({"receipt": version, "new": True}).encode())
     assert error.why == f"its version is {version}, known is 1"
     assert error.reason == "ReceiptTooNew"
-    assert error.hint == "use the bao-backup that wrote it, or a newer one"
+    assert error.hint == "use the version of bao-backup that wrote the receipt, or a newer one"
 
 
 def test_a_receipt_of_another_backup_is_refused() -> None:

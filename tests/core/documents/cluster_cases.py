@@ -78,12 +78,14 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{B}.schedule": "\u201c@daily\u201d"}, {f"{B}.schedule": "a left double quotation mark"}),
     (
         {f"{T}.bucket": "same", **copied_to(provider="S3", bucket="same")},
-        {f"{B}.copy": "another bucket"},
+        {f"{B}.copy": "a different bucket"},
     ),
     # the second target: another place with the same keys, and the rules of every target
-    (copied_to(bucket="elsewhere", pathPrefix="x"), {f"{B}.copy": "no other target.pathPrefix"}),
-    (copied_to(bucket="backups"), {f"{B}.copy": "another bucket or folder"}),
-    ({**FILE, **copied_to(provider="file", path="/backups")}, {f"{B}.copy": "another bucket or folder"}),
+    (copied_to(bucket="elsewhere", pathPrefix="x"), {f"{B}.copy": (
+"target.pathPrefix to be empty or to match"
+)}),
+    (copied_to(bucket="backups"), {f"{B}.copy": "a different bucket or folder"}),
+    ({**FILE, **copied_to(provider="file", path="/backups")}, {f"{B}.copy": "a different bucket or folder"}),
     (copied_to(), {f"{B}.copy.target.bucket": "missing"}),
     (copied_to(provider="gcs", bucket="b", tags={"a": "b"}), {f"{B}.copy.target.tags": "with provider gcs"}),
     ({f"{B}.copy": {"schedule": "@daily"}}, {f"{B}.copy.target": "missing"}),
@@ -92,7 +94,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({"kind": DELETE}, {"kind": "missing"}),
     ({"metadata": DELETE}, {"metadata": "missing"}),
     ({"metadata.name": DELETE}, {"metadata.name": "missing"}),
-    ({"metadata.name": ""}, {"metadata.name": "not empty"}),
+    ({"metadata.name": ""}, {"metadata.name": "non-empty"}),
     ({"metadata.name": "a/b"}, {"metadata.name": "Kubernetes name"}),
     ({"metadata.name": 5}, {"metadata.name": "text"}),
     ({"metadata.namespace": ".."}, {"metadata.namespace": "Kubernetes name"}),
@@ -104,10 +106,10 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     # when
     ({B: "daily"}, {B: "object"}),
     ({f"{B}.schedule": DELETE}, {f"{B}.schedule": "missing"}),
-    ({f"{B}.schedule": ""}, {f"{B}.schedule": "not empty"}),
+    ({f"{B}.schedule": ""}, {f"{B}.schedule": "non-empty"}),
     ({f"{B}.schedule": "0 0 2 * * *"}, {f"{B}.schedule": "five fields"}),
     ({f"{B}.schedule": "0 0 30 2 *"}, {f"{B}.schedule": "day-of-month"}),
-    ({f"{B}.timeZone": ""}, {f"{B}.timeZone": "not empty"}),
+    ({f"{B}.timeZone": ""}, {f"{B}.timeZone": "non-empty"}),
     ({f"{B}.timeZone": "CEST5"}, {f"{B}.timeZone": "IANA"}),
     (
         {f"{B}.schedule": "TZ=Asia/Tokyo 0 2 * * *", f"{B}.timeZone": "Europe/Berlin"},
@@ -120,7 +122,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({T: DELETE}, {T: "missing"}),
     ({f"{T}.bucket": DELETE}, {f"{T}.bucket": "missing"}),
     ({f"{T}.bucket": ""}, {f"{T}.bucket": "missing"}),
-    ({f"{T}.bucket": "a/b"}, {f"{T}.bucket": "bucket's name"}),
+    ({f"{T}.bucket": "a/b"}, {f"{T}.bucket": "bucket name"}),
     ({f"{T}.provider": "ftp"}, {f"{T}.provider": "s3, gcs, azure, file"}),
     ({f"{T}.provider": "ftp", f"{T}.gcs": {}, f"{T}.bucket": DELETE}, {f"{T}.provider": "s3, gcs"}),
     ({f"{T}.provider": "file"}, {f"{T}.path": "folder"}),
@@ -139,17 +141,17 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{T}.s3": {"stsEndpoint": "sts"}}, {f"{T}.s3.stsEndpoint": "URL"}),
     ({f"{T}.s3": {"tags": {"team": 1}}}, {f"{T}.s3.tags.team": "text"}),
     ({f"{T}.s3": {"tags": {str(n): "" for n in range(11)}}}, {f"{T}.s3.tags": "at most 10 entries"}),
-    ({f"{T}.s3": {"sse": "SSE-C"}}, {f"{T}.s3.sse": "the key would have to be beside each request"}),
-    ({f"{T}.s3": {"storageClass": "DEEP_ARCHIVE"}}, {f"{T}.s3.storageClass": "read at once"}),
+    ({f"{T}.s3": {"sse": "SSE-C"}}, {f"{T}.s3.sse": "SSE-C is not supported"}),
+    ({f"{T}.s3": {"storageClass": "DEEP_ARCHIVE"}}, {f"{T}.s3.storageClass": "immediate access"}),
     ({f"{T}.s3": {"checksum": "MD5"}}, {f"{T}.s3.checksum": "SHA256, CRC64NVME"}),
     # options of any store
-    ({f"{T}.storageClass": "GLACIER"}, {f"{T}.storageClass": "read at once"}),
+    ({f"{T}.storageClass": "GLACIER"}, {f"{T}.storageClass": "immediate access"}),
     ({f"{T}.storageClass": "a class"}, {f"{T}.storageClass": "STANDARD_IA"}),
     (
         {f"{T}.storageClass": "STANDARD_IA", f"{T}.s3": {"storageClass": "STANDARD_IA"}},
         {f"{T}.storageClass": "either storageClass or s3.storageClass"},
     ),
-    ({**AZURE, f"{T}.storageClass": "Archive"}, {f"{T}.storageClass": "read at once"}),
+    ({**AZURE, f"{T}.storageClass": "Archive"}, {f"{T}.storageClass": "immediate access"}),
     ({**AZURE, f"{T}.azure.encryptionScope": "s"}, {f"{T}.azure.encryptionScope": "default"}),
     ({**FILE, f"{T}.storageClass": "X"}, {f"{T}.storageClass": "with provider file"}),
     ({**FILE, f"{T}.tags": {"a": "b"}}, {f"{T}.tags": "with provider file"}),
@@ -164,17 +166,17 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{T}.s3": {"tags": {"aws:x": "v"}}}, {f"{T}.s3.tags": "expected keys"}),
     ({f"{T}.tags": {"k": "a;b"}}, {f"{T}.tags": "expected values"}),
     *(({f"{T}.metadata": {name: "v"}}, {f"{T}.metadata": "expected names"}) for name in BAD_NAMES),
-    *(({f"{T}.metadata": {"a": value}}, {f"{T}.metadata": "expected values"}) for value in BAD_VALUES),
-    ({f"{T}.metadata": {"a": "x" * 2048}}, {f"{T}.metadata": "2048 bytes in all"}),
+    *(({f"{T}.metadata": {"a": value}}, {f"{T}.metadata": "non-empty ASCII values"}) for value in BAD_VALUES),
+    ({f"{T}.metadata": {"a": "x" * 2048}}, {f"{T}.metadata": "total at most 2048 bytes"}),
     ({f"{T}.objectLock": {"mode": "COMPLIANCE"}}, {f"{T}.objectLock.days": "missing"}),
     ({f"{T}.objectLock": {"days": 1}}, {f"{T}.objectLock.mode": "missing"}),
     ({f"{T}.objectLock": {"mode": "LEGAL", "days": 1}}, {f"{T}.objectLock.mode": "GOVERNANCE, COMPLIANCE"}),
     ({f"{T}.objectLock": {"mode": "COMPLIANCE", "days": 0}}, {f"{T}.objectLock.days": "from 1 to 36500"}),
     *(({f"{T}.proxy": url}, {f"{T}.proxy": "without user name or path"}) for url in BAD_PROXIES),
-    ({f"{T}.region": "x" * 65}, {f"{T}.region": "a text of at most 64 characters"}),
+    ({f"{T}.region": "x" * 65}, {f"{T}.region": "a string of at most 64 characters"}),
     (
         {f"{T}.provider": "azure", f"{T}.azure": {"storageAccount": "a" * 65}},
-        {f"{T}.azure.storageAccount": "a text that is not empty, of at most 64"},
+        {f"{T}.azure.storageAccount": "a non-empty string, of at most 64"},
     ),
     ({f"{T}.pathPrefix": "a/../b"}, {f"{T}.pathPrefix": '".."'}),
     ({f"{T}.pathPrefix": "a\nb"}, {f"{T}.pathPrefix": "text"}),
@@ -190,14 +192,14 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     # how long
     ({f"{B}.retention": {"maxAge": "1y"}}, {f"{B}.retention.maxAge": "3d"}),
     ({f"{B}.retention": {"maxAge": 168}}, {f"{B}.retention.maxAge": "text"}),
-    ({f"{B}.retention": {"maxAge": "0s"}}, {f"{B}.retention.maxAge": "more than 0"}),
-    ({f"{B}.retention": {"maxAge": "-1h"}}, {f"{B}.retention.maxAge": "more than 0"}),
+    ({f"{B}.retention": {"maxAge": "0s"}}, {f"{B}.retention.maxAge": "greater than 0"}),
+    ({f"{B}.retention": {"maxAge": "-1h"}}, {f"{B}.retention.maxAge": "greater than 0"}),
     ({f"{B}.retention": {}, f"{B}.retentionPolicy": {}}, {f"{B}.retentionPolicy": "either"}),
-    ({f"{B}.retentionPolicy": {"maxAge": "0d"}}, {f"{B}.retentionPolicy.maxAge": "more than 0"}),
+    ({f"{B}.retentionPolicy": {"maxAge": "0d"}}, {f"{B}.retentionPolicy.maxAge": "greater than 0"}),
     # who
     ({f"{B}.auth": {"method": "radius"}}, {f"{B}.auth.method": "approle, userpass, ldap"}),
     ({f"{B}.auth": {}}, {f"{B}.auth.method": "missing"}),
-    ({f"{B}.auth": {"method": "jwt"}}, {f"{B}.auth.role": "the role"}),
+    ({f"{B}.auth": {"method": "jwt"}}, {f"{B}.auth.role": "a role"}),
     (
         {f"{B}.auth": {"method": "jwt", "role": "r", "secretRef": {"name": "s"}}},
         {f"{B}.auth.secretRef": "only with"},
@@ -205,8 +207,8 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{B}.auth": {"method": "token"}}, {f"{B}.auth": "either secretRef or file"}),
     ({f"{B}.auth": {"method": "azure", "role": "r"}}, {f"{B}.auth.audience": "the resource"}),
     ({f"{B}.auth": {"method": "gcp", "role": "r", "audience": "x"}}, {f"{B}.auth.audience": "only with"}),
-    ({f"{B}.auth": {"method": "aws"}}, {f"{B}.auth.role": "the role"}),
-    ({f"{B}.auth": {"method": "aws", "role": "r", "file": "/x"}}, {f"{B}.auth.file": "expected none"}),
+    ({f"{B}.auth": {"method": "aws"}}, {f"{B}.auth.role": "a role"}),
+    ({f"{B}.auth": {"method": "aws", "role": "r", "file": "/x"}}, {f"{B}.auth.file": "expected no value"}),
     ({f"{B}.auth": {"method": "jwt", "role": "r", "region": "x"}}, {f"{B}.auth.region": "only with"}),
     ({f"{B}.auth": {"method": "cert", "role": "r"}}, {f"{B}.auth": "either secretRef or file"}),
     (
@@ -235,7 +237,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         {f"{B}.tokenSecretRef": "one login"},
     ),
     # the Job
-    ({f"{B}.jobTemplate.env": [{"value": "x"}]}, {f"{B}.jobTemplate.env[0].name": "not empty"}),
+    ({f"{B}.jobTemplate.env": [{"value": "x"}]}, {f"{B}.jobTemplate.env[0].name": "non-empty"}),
     ({f"{B}.jobTemplate.tolerations": ["x"]}, {f"{B}.jobTemplate.tolerations[0]": "object"}),
     ({f"{B}.jobTemplate.serviceAccountName": "A"}, {f"{B}.jobTemplate.serviceAccountName": "Kubernetes"}),
     # the servers
@@ -250,23 +252,27 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{C}.addresses": ["unix:///run/"]}, {f"{C}.addresses[0]": "unix:///run/openbao.sock"}),
     ({f"{C}.addresses": ["unix:///" + "x" * 107]}, {f"{C}.addresses[0]": "at most 107 bytes"}),
     ({f"{C}.addresses": ADDRESS * 101}, {f"{C}.addresses": "a list with at most 100 entries"}),
-    ({f"{C}.addresses": [""]}, {f"{C}.addresses[0]": "not empty"}),
+    ({f"{C}.addresses": [""]}, {f"{C}.addresses[0]": "non-empty"}),
     ({f"{C}.service": {"port": 8200}}, {f"{C}.service.name": "missing"}),
-    ({f"{C}.addresses": ADDRESS, f"{C}.serverName": "a b"}, {f"{C}.serverName": "host's name"}),
+    ({f"{C}.addresses": ADDRESS, f"{C}.serverName": "a b"}, {f"{C}.serverName": "host name"}),
     ({f"{C}.addresses": ADDRESS, f"{C}.caSecretRef": {}}, {f"{C}.caSecretRef.name": "missing"}),
     (
         {f"{C}.addresses": ADDRESS, f"{C}.caSecretRef": {"name": "ca", "key": "../x"}},
-        {f"{C}.caSecretRef.key": "key of a Secret"},
+        {f"{C}.caSecretRef.key": "Secret key"},
     ),
     (
         {f"{C}.addresses": ADDRESS, f"{C}.caSecretRef": {"name": "ca"}, f"{C}.caFile": "/ca.crt"},
         {f"{C}.caFile": "either caSecretRef or caFile"},
     ),
-    ({f"{C}.addresses": ADDRESS, f"{C}.clientCertFile": "/c"}, {f"{C}.clientCertFile": "clientKeyFile with"}),
-    ({f"{C}.addresses": ADDRESS, f"{C}.clientKeyFile": "/k"}, {f"{C}.clientKeyFile": "clientCertFile with"}),
+    ({f"{C}.addresses": ADDRESS, f"{C}.clientCertFile": "/c"}, {f"{C}.clientCertFile": (
+"clientKeyFile to be set"
+)}),
+    ({f"{C}.addresses": ADDRESS, f"{C}.clientKeyFile": "/k"}, {f"{C}.clientKeyFile": (
+"clientCertFile to be set"
+)}),
     (
         {f"{C}.addresses": ADDRESS, f"{C}.clientCertSecretRef": {"name": "c"}, **PAIR},
-        {f"{C}.clientCertFile": "no clientCertSecretRef"},
+        {f"{C}.clientCertFile": "clientCertSecretRef to be unset"},
     ),
 ]  # fmt: skip
 

@@ -20,11 +20,11 @@ RESTORE_NUMBERS: list[tuple[str, int, int]] = [
 WRONG_RESTORES: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({"spec": DELETE}, {"spec": "missing"}),
     ({"spec.cluster": DELETE}, {"spec.cluster": "missing"}),
-    ({"spec.cluster": ""}, {"spec.cluster": "not empty"}),
+    ({"spec.cluster": ""}, {"spec.cluster": "non-empty"}),
     ({"spec.cluster": "a/b"}, {"spec.cluster": "Kubernetes name"}),
     # one source
     ({S: DELETE}, {S: "missing"}),
-    ({f"{S}.latest": False}, {S: "one of key, latest and before, and there is none"}),
+    ({f"{S}.latest": False}, {S: "one of key, latest and before, but found none"}),
     ({S: {"key": ""}}, {S: "none of them"}),
     ({f"{S}.key": KEY}, {S: "key and latest"}),
     ({S: {"key": KEY, "before": "2026-11-22T02:00:00Z"}}, {S: "key and before"}),
@@ -59,8 +59,8 @@ WRONG_RESTORES: list[tuple[dict[str, Any], dict[str, str]]] = [
         {"spec.auth": {"method": "jwt", "role": "r"}, "spec.jwtAuthRole": "r"},
         {"spec.jwtAuthRole": "one login"},
     ),
-    ({"spec.auth": {"method": "jwt"}}, {"spec.auth.role": "the role"}),
-    ({"spec.jobTemplate": {"env": [{}]}}, {"spec.jobTemplate.env[0].name": "not empty"}),
+    ({"spec.auth": {"method": "jwt"}}, {"spec.auth.role": "a role"}),
+    ({"spec.jobTemplate": {"env": [{}]}}, {"spec.jobTemplate.env[0].name": "non-empty"}),
     ({"spec.safetyBackup": "no"}, {"spec.safetyBackup": "true or false"}),
     ({"spec.clusterTemplate": {"version": "2.7.0"}}, {"spec.clusterTemplate": "not supported"}),
 ]

@@ -248,7 +248,7 @@ def test_a_field_that_nobody_knows_is_named_with_the_nearest_one(path: str, near
     changed = document({"spec.connection.addresses": ["https://bao:8200"], path: "x"})
     found = problems_of(changed)
     assert set(found) == {path}
-    assert f"did you mean {near}?" in found[path]
+    assert f'Did you mean "{near}"?' in found[path]
     assert problems_of(changed, strict=False) == {}
 
 

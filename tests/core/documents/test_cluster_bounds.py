@@ -23,7 +23,7 @@ def test_a_number_has_its_bounds(path: str, least: int, most: int) -> None:
     others: tuple[object, ...] = (least - 1, most + 1, str(least), least + 0.5, True, [], {})
     for wrong in others:
         found = problems_of(with_service(path, wrong))
-        assert found == {path: f"expected a whole number from {least} to {most}"}
+        assert found == {path: f"expected an integer from {least} to {most}"}
 
 
 @pytest.mark.parametrize(("changes", "expected"), WRONG, ids=str)

@@ -140,7 +140,7 @@ def test_encryption_in_a_wrong_place_or_spelling_is_never_silent(document, keys,
     for name in set(NAMES) - ({"encryption"} if level.endswith("target.") else set()):
         wrong = parse_cluster(changed := with_field(document, level + name, keys["ssh"]), strict=False)
         (warning,) = wrong.warnings
-        assert (warning.path, "spec.backup.target.encryption?" in warning.expected) == (level + name, True)
+        assert (warning.path, '"spec.backup.target.encryption"?' in warning.expected) == (level + name, True)
         if level.startswith(("spec.backup.", "spec.connection.")):
             with pytest.raises(DocumentError):
                 parse_cluster(changed, strict=True)
@@ -157,7 +157,7 @@ def with_field(document, path, value):
 
 def test_the_error_names_the_right_field(document, keys):
     """And not `retention`, which looks similar."""
-    with pytest.raises(DocumentError, match=r"did you mean target\.encryption\.recipients\?"):
+    with pytest.raises(DocumentError, match=r'mean "target\.encryption\.recipients"\?'):
         parse_cluster(
             with_field(document, "spec.backup.encryption", {"recipients": [keys["age"]]}), strict=True
         )

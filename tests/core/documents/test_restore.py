@@ -56,7 +56,7 @@ def test_a_number_has_its_bounds(path: str, least: int, most: int) -> None:
         assert problems_of_restore(restore_document({path: value})) == {}
     for wrong in (least - 1, most + 1):
         found = problems_of_restore(restore_document({path: wrong}))
-        assert found == {path: f"expected a whole number from {least} to {most}"}
+        assert found == {path: f"expected an integer from {least} to {most}"}
 
 
 @pytest.mark.parametrize(("changes", "expected"), WRONG_RESTORES, ids=str)

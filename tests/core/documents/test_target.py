@@ -76,7 +76,7 @@ def test_an_endpoint_without_the_bucket(endpoint: str, refused: bool) -> None:
     changes = {f"{T}.endpoint": endpoint}
     if refused:
         assert problems_of(document(changes)) == {
-            f"{T}.endpoint": "expected the service's URL without the bucket at its end (/backups)"
+            f"{T}.endpoint": "expected the service URL without the bucket name at the end (/backups)"
         }
     else:
         assert backup_of(changes).target.endpoint == endpoint

@@ -73,4 +73,4 @@ def test_without_kubernetes_too() -> None:
 def test_without_rules_there_is_nothing_to_apply() -> None:
     """A document that requests pruning without rules is invalid."""
     changed = document({"spec.backup.prune": PRUNE})
-    assert problems_of(changed)["spec.backup.prune"].startswith("expected retention beside it")
+    assert problems_of(changed)["spec.backup.prune"].startswith("expected retention to be set too")

@@ -27,8 +27,8 @@ def _rules_of_methods() -> Iterator[Rule]:
         methods = methods_with(field)
         yield only_if(field, OneOf("method", methods), f"expected only with method {_names(methods)}")
     for field, expected in (
-        ("role", "expected the role, for this method"),
-        ("audience", "expected the resource in the method's config"),
+        ("role", "expected a role, which this method requires"),
+        ("audience", "expected the resource that is configured in the auth method"),
     ):
         needed = tuple(method for method in AuthMethod if field in method.facts.needs)
         yield Rule(field, Given(field) | ~OneOf("method", needed), expected)
@@ -47,7 +47,7 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
         only_if(
             "file",
             ~OneOf("method", methods_by(Proof.CLOUD)),
-            "expected none with this method: the run has an identity of the cloud",
+            "expected no value with this method, which uses the cloud identity of the run",
         ),
         Rule(
             "",
@@ -56,31 +56,40 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
         ),
     )
 
-    method: Annotated[AuthMethod, Meta(description="How to log in.")]
+    method: Annotated[AuthMethod, Meta(description="Auth method to log in with.")]
     mount_path: Annotated[
-        str, Meta(max_length=512), checked(check_mount, "Mount of the method; empty: its usual one.")
+        str,
+        Meta(max_length=512),
+        checked(check_mount, "Mount path of the auth method. Default: the method's standard path."),
     ] = ""
     role: Annotated[
         str,
         Meta(
             max_length=512,
-            description=f"Role; methods {_names(methods_with('role'), 'and')}. Optional for cert.",
+            description=(
+                f"Role to log in as, for the methods {_names(methods_with('role'), 'and')}. Optional for "
+                "cert."
+            ),
         ),
     ] = ""
     audience: Annotated[
         str,
         Meta(
             max_length=512,
-            description=f"Audience of the token; methods {_names(methods_with('audience'), 'and')}. With aws "
-            "the value of the header X-Vault-AWS-IAM-Server-ID, if the server demands it.",
+            description=(
+                f"Audience of the token, for the methods {_names(methods_with('audience'), 'and')}. For aws, "
+                "the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it."
+            ),
         ),
     ] = ""
     region: Annotated[
         str,
         Meta(
             max_length=64,
-            description="Region of the token service (STS) that the server asks; method aws. Empty: the "
-            "global one.",
+            description=(
+                "Region of the STS endpoint that the server calls, for the method aws. Default: the global "
+                "endpoint."
+            ),
         ),
     ] = ""
     secret_ref: Annotated[
@@ -95,8 +104,8 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
         Meta(max_length=4096),
         checked(
             check_folder,
-            "Without Kubernetes: the file with the JWT or token, or the folder with the files "
-            "that the Secret would have.",
+            "Outside Kubernetes: the file with the JWT or token, or a folder with one file for each key of "
+            "the Secret.",
         ),
     ] = ""
 
@@ -144,18 +153,20 @@ class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
 #: The short forms of `auth`. Documents of backups and of restores have them.
 JwtAuthRole = Annotated[
-    str, Meta(max_length=512, description="Short for auth with method jwt and this role.")
+    str, Meta(max_length=512, description="Shorthand for auth with method jwt and this role.")
 ]
 TokenSecretRef = Annotated[
     SecretName | None,
     Meta(
-        description="Short for auth with method token and this Secret (key token). jwtAuthRole wins over it."
+        description=(
+            "Shorthand for auth with method token and this Secret (key token). jwtAuthRole takes precedence."
+        )
     ),
 ]
 
 
 #: A document may have either `auth` or its short forms.
 ONE_LOGIN = (
-    only_if("jwtAuthRole", ~Given("auth"), "expected one login, and there is auth beside it"),
-    only_if("tokenSecretRef.name", ~Given("auth"), "expected one login, and there is auth beside it"),
+    only_if("jwtAuthRole", ~Given("auth"), "expected only one login, but auth is also set"),
+    only_if("tokenSecretRef.name", ~Given("auth"), "expected only one login, but auth is also set"),
 )

@@ -51,7 +51,7 @@ from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 _YEAR = 366 * 24 * 3600
 
 check_time_zone = TextRule(
-    expected='expected a name of the IANA time zone database, as "UTC" or "Europe/Berlin"',
+    expected='expected an IANA time zone, such as "UTC" or "Europe/Berlin"',
     pattern=r"[A-Za-z0-9_+-]+(?:/[A-Za-z0-9_+-]+)*",
     max_length=100,
     check=cron.check_time_zone,
@@ -61,11 +61,13 @@ check_time_zone = TextRule(
 class Objectives(DocumentPart, frozen=True, kw_only=True):
     """How old the last success may become before it is a finding. An empty field follows the schedule."""
 
-    max_age: Annotated[str, checked(check_age, "Of the last good backup, e.g. 26h.")] = ""
+    max_age: Annotated[str, checked(check_age, "Maximum age of the last good backup, e.g. 26h.")] = ""
     max_verify_age: Annotated[
-        str, checked(check_age, "Of the last full reading of a stored backup, e.g. 8d.")
+        str, checked(check_age, "Maximum time since a stored backup was last verified, e.g. 8d.")
     ] = ""
-    max_drill_age: Annotated[str, checked(check_age, "Of the last drill that passed, e.g. 35d.")] = ""
+    max_drill_age: Annotated[
+        str, checked(check_age, "Maximum time since the last successful drill, e.g. 35d.")
+    ] = ""
 
 
 class JobTemplate(DocumentPart, frozen=True, kw_only=True):
@@ -79,24 +81,24 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
     )
     tolerations: Annotated[tuple[dict[str, Any], ...], Meta(max_length=64, description="Tolerations.")] = ()
     affinity: Annotated[dict[str, Any], Meta(description="Affinity.")] = msgspec.field(default_factory=dict)
-    labels: Annotated[dict[str, str], Meta(max_length=64, description="Further labels.")] = msgspec.field(
+    labels: Annotated[dict[str, str], Meta(max_length=64, description="Additional labels.")] = msgspec.field(
         default_factory=dict
     )
-    annotations: Annotated[dict[str, AnyText], Meta(max_length=64, description="Further annotations.")] = (
+    annotations: Annotated[dict[str, AnyText], Meta(max_length=64, description="Additional annotations.")] = (
         msgspec.field(default_factory=dict)
     )
     service_account_name: Annotated[
-        str, checked(check_object_name, "ServiceAccount to use; empty: the manager creates one.")
+        str, checked(check_object_name, "ServiceAccount to use. Default: the manager creates one.")
     ] = ""
     priority_class_name: Annotated[str, checked(check_object_name, "Priority class.")] = ""
     env: Annotated[
-        tuple[dict[str, Any], ...], Meta(max_length=64, description="Further environment variables.")
+        tuple[dict[str, Any], ...], Meta(max_length=64, description="Additional environment variables.")
     ] = ()
     volumes: Annotated[
         tuple[dict[str, Any], ...],
         Meta(
             max_length=64,
-            description="Further volumes of the pod, e.g. the volume for backups with provider file.",
+            description="Additional volumes of the pod, e.g. the backup volume for provider file.",
         ),
     ] = ()
     volume_mounts: Annotated[
@@ -107,7 +109,7 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
         """Each environment variable needs a name."""
         for number, variable in enumerate(self.env):
             if not isinstance(variable.get("name"), str) or not variable["name"]:
-                yield f"env[{number}].name", "expected a text that is not empty"
+                yield f"env[{number}].name", "expected a non-empty string"
 
 
 _SAME_FIELDS: list[Condition] = [Same(f"copy.target.{field}", f"target.{field}") for field in PLACE]
@@ -122,27 +124,28 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         only_if(
             "retentionPolicy",
             ~Given("retention"),
-            "expected either retention or retentionPolicy: they are the same",
+            "expected either retention or its alias retentionPolicy, not both",
         ),
         only_if(
             "trustedKeys",
             Given("signing"),
-            "expected signing beside it: without a signature this cluster's own backups do not count",
+            "expected signing to be set too: this cluster's own backups are not trusted unless they are "
+            "signed",
         ),
         only_if(
             "prune",
             Given("retention") | Given("retentionPolicy"),
-            "expected retention beside it: without rules nothing is deleted",
+            "expected retention to be set too: without rules, nothing is deleted",
         ),
         Rule(
             "copy",
             ~Given("copy.target.pathPrefix") | Same("copy.target.pathPrefix", "target.pathPrefix"),
-            "expected no other target.pathPrefix than that of the backups: copies keep their keys",
+            "expected target.pathPrefix to be empty or to match the primary target's: copies keep their keys",
         ),
         Rule(
             "copy",
             ~Given("copy") | ~_SAME_PLACE,
-            "expected another bucket or folder than that of the backups",
+            "expected a different bucket or folder from the primary target's",
         ),
         *ONE_LOGIN,
         Rule(
@@ -150,16 +153,16 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
             ~Matches("schedule", r"^ *(CRON_)?TZ=")
             | OneOf("timeZone", ("UTC",))
             | Contains("schedule", "TZ=", "timeZone", " "),
-            "expected one time zone, and the schedule names another beside it",
+            "expected one time zone, but the schedule specifies a different one",
         ),
     )
 
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, 'Five fields of cron, a name as @daily, or "@every 5m".'),
+        checked(check_schedule, 'A cron expression with five fields, a name such as @daily, or "@every 5m".'),
     ]
-    target: Annotated[Target, Meta(description="Where backups go.")]
+    target: Annotated[Target, Meta(description="Where backups are stored.")]
     suspend: Annotated[bool, Meta(description="While this is true, no backups are scheduled.")] = False
     time_zone: Annotated[
         str, Meta(min_length=1), checked(check_time_zone, "IANA time zone of the schedule.")
@@ -174,29 +177,31 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     ] = 0
     starting_deadline_seconds: Annotated[
         Annotated[int, Meta(ge=1, le=_YEAR)] | None,
-        Meta(description="How long a delayed backup may still start. Default: until the next one is due."),
+        Meta(description="How late a missed backup may still start. Default: until the next one is due."),
     ] = None
     active_deadline_seconds: Annotated[
-        int, Meta(ge=10, le=7 * 24 * 3600, description="How long one attempt may take.")
+        int, Meta(ge=10, le=7 * 24 * 3600, description="Timeout for one attempt.")
     ] = 4 * 3600
     verify: Annotated[VerifyLevel, Meta(description="How the stored object is checked after its upload.")] = (
         VerifyLevel.HEAD
     )
     retention: Annotated[RetentionSpec | None, Meta(description="How long backups are kept.")] = None
-    retention_policy: Annotated[RetentionSpec | None, Meta(description="The same as retention.")] = None
+    retention_policy: Annotated[RetentionSpec | None, Meta(description="Alias of retention.")] = None
     prune: Annotated[
         PruneSpec | None,
-        Meta(description="Apply the retention by runs of their own, with other credentials of the store."),
+        Meta(description="Apply retention in separate runs, with separate storage credentials."),
     ] = None
-    copy: Annotated[CopySpec | None, Meta(description="Copy good backups into a secondary target.")] = None
+    copy: Annotated[CopySpec | None, Meta(description="Copy good backups to a secondary target.")] = None
     secondary_targets: Annotated[
         tuple[SecondaryTarget, ...],
         Meta(
             max_length=MOST_SECONDARY,
-            description="Further targets. Each gets a verified copy of every backup.",
+            description="Additional targets. Each gets a verified copy of every backup.",
         ),
     ] = ()
-    scrub: Annotated[ScrubSpec | None, Meta(description="Read stored backups again, and verify them.")] = None
+    scrub: Annotated[
+        ScrubSpec | None, Meta(description="Read stored backups back on a schedule, and verify them.")
+    ] = None
     restore_test: Annotated[
         RestoreTestSpec | None, Meta(description="Restore backups into an isolated server, as a drill.")
     ] = None
@@ -206,7 +211,8 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     notify: Annotated[
         tuple[Annotated[str, Meta(min_length=1, max_length=63)], ...],
         Meta(
-            max_length=16, description="Names of the manager's receivers to notify; empty: its default ones."
+            max_length=16,
+            description="Names of the manager's receivers to notify. Default: its default receivers.",
         ),
     ] = ()
     inventory_drop_percent: Annotated[
@@ -214,26 +220,30 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         Meta(
             ge=1,
             le=100,
-            description="Warn, and drop no older backups, if a mount lost more than this share of its"
-            " entries. 100: never.",
+            description=(
+                "Warn, and keep older backups, if a mount loses more than this percentage of its entries. "
+                "100 disables the check."
+            ),
         ),
     ] = DEFAULT_DROP_PERCENT
     signing: Annotated[SigningSpec | None, Meta(description="Sign each backup.")] = None
     trusted_keys: Annotated[
         tuple[TrustedKey, ...],
-        Meta(max_length=16, description="If set, only backups that one of these keys signed count."),
+        Meta(max_length=16, description="If set, only backups signed by one of these keys are trusted."),
     ] = ()
     auth: Annotated[Auth | None, Meta(description="How to log in.")] = None
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
-    job_template: Annotated[JobTemplate | None, Meta(description="Additions to the runs' Jobs.")] = None
+    job_template: Annotated[
+        JobTemplate | None, Meta(description="Additional settings for the Jobs that run backups.")
+    ] = None
     check_on_create: Annotated[
         bool,
         Meta(description="Check new and changed configurations. See the condition ConfigurationProven."),
     ] = False
     history_limit: Annotated[int, Meta(ge=0, le=100, description="Number of finished runs to keep.")] = 3
     image: Annotated[
-        str, Meta(max_length=1024, description="Image of the runs; empty: the manager's own.")
+        str, Meta(max_length=1024, description="Container image for runs. Default: the manager's image.")
     ] = ""
 
     def faults(self) -> Iterable[tuple[str, str]]:
@@ -282,9 +292,9 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
             return alone
         chosen = next((each for each in self.secondaries if each.name == name), None)
         if chosen is None:
-            hint = f"name one of {', '.join(self.target_names)}"
+            hint = f"use one of {', '.join(self.target_names)}"
             raise ConfigurationError(
-                f"find the target {name[:63]}", "the document has none of this name", hint=hint
+                f"find the target {name[:63]}", "the document has no target with this name", hint=hint
             )
         target = replace(chosen.target, path_prefix=self.target.path_prefix)
         return replace(

@@ -47,7 +47,7 @@ class Metadata(DocumentPart, frozen=True, kw_only=True):
     """The metadata of a Kubernetes object. Without Kubernetes, only the names."""
 
     name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the cluster.")]
-    namespace: Annotated[str, checked(check_object_name, "Its namespace.")] = "default"
+    namespace: Annotated[str, checked(check_object_name, "Namespace of the cluster.")] = "default"
     uid: str = ""
     generation: int = 0
     annotations: dict[str, AnyText] = msgspec.field(default_factory=dict)
@@ -96,12 +96,14 @@ class Upgrade(DocumentPart, frozen=True, kw_only=True):
 class ClusterSpec(DocumentPart, frozen=True, kw_only=True):
     """The specification of a cluster, as far as it concerns backups."""
 
-    backup: Annotated[BackupSpec | None, Meta(description="Without it, nothing is backed up.")] = None
-    connection: Annotated[
-        ConnectionSpec | None, Meta(description="Where the servers are, when no operator manages them.")
+    backup: Annotated[
+        BackupSpec | None, Meta(description="Backup settings. Without them, nothing is backed up.")
     ] = None
-    replicas: Annotated[int, Meta(ge=1, le=99, description="How many servers the cluster has.")] = 3
-    paused: Annotated[bool, Meta(description="Nothing is done for this cluster.")] = False
+    connection: Annotated[
+        ConnectionSpec | None, Meta(description="How to reach servers that no operator manages.")
+    ] = None
+    replicas: Annotated[int, Meta(ge=1, le=99, description="Number of servers in the cluster.")] = 3
+    paused: Annotated[bool, Meta(description="Pause all work for this cluster.")] = False
     #: "Hardened" or "Development"; empty when it is not said
     profile: str = ""
     network: NetworkSpec = NetworkSpec()
@@ -244,5 +246,5 @@ def read_lock(lock: object) -> OperationLock:
     except msgspec.ValidationError:
         found = None
     if found is None or not is_bounded(found):
-        return OperationLock(operation="unknown", holder="unknown", message="its form is not known")
+        return OperationLock(operation="unknown", holder="unknown", message="the lock has an unknown format")
     return found

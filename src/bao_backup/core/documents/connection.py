@@ -27,7 +27,9 @@ from bao_backup.core.server.connection import (
 
 _SCHEME = r"[hH][tT][tT][pP][sS]?"
 check_address = TextRule(
-    expected='expected a URL like "https://host:8200", without user name or query, or "unix:///run/openbao.sock"',
+    expected=(
+        'expected a URL like "https://host:8200" (without user name or query) or "unix:///run/openbao.sock"'
+    ),
     pattern=rf" *{_SCHEME}://[^/?#@]+{PATH_PREFIX}\??#?|unix:///.*[^/]",
     check=parse_address,
     repeated=False,
@@ -38,7 +40,9 @@ class ServiceName(DocumentPart, frozen=True, kw_only=True):
     """A Kubernetes Service in front of all the servers."""
 
     name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the Service.")]
-    namespace: Annotated[str, checked(check_object_name, "Its namespace; empty: that of the document.")] = ""
+    namespace: Annotated[
+        str, checked(check_object_name, "Namespace of the Service. Default: the document's namespace.")
+    ] = ""
     port: Annotated[int, Meta(ge=1, le=65535, description="Port of the API.")] = 8200
 
 
@@ -47,7 +51,9 @@ class CaSecret(DocumentPart, frozen=True, kw_only=True):
 
     name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the Secret.")]
     key: Annotated[
-        str, Meta(min_length=1, max_length=253), checked(check_secret_key, "Key with the CA, PEM.")
+        str,
+        Meta(min_length=1, max_length=253),
+        checked(check_secret_key, "Key that holds the CA certificate, in PEM format."),
     ] = "ca.crt"
 
 
@@ -66,9 +72,9 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
         only_if(
             "clientCertFile",
             ~Given("clientCertSecretRef") & Given("clientKeyFile"),
-            "expected clientKeyFile with it, and no clientCertSecretRef",
+            "expected clientKeyFile to be set too, and clientCertSecretRef to be unset",
         ),
-        only_if("clientKeyFile", Given("clientCertFile"), "expected clientCertFile with it"),
+        only_if("clientKeyFile", Given("clientCertFile"), "expected clientCertFile to be set too"),
     )
 
     addresses: Annotated[
@@ -78,35 +84,41 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
         ],
         Meta(
             max_length=100,
-            description="URLs of the servers or of a load balancer, with a path if a proxy needs one; "
-            "a name stands for all the addresses that it has. "
-            "Without Kubernetes also unix:///PATH, for a server that listens on a Unix socket.",
+            description=(
+                "URLs of the servers or of a load balancer, with a path if a proxy needs one. A host name "
+                "stands for all addresses that it resolves to. Outside Kubernetes, unix:///PATH selects a "
+                "Unix socket."
+            ),
         ),
     ] = ()
-    service: Annotated[ServiceName | None, Meta(description="Service of the servers.")] = None
+    service: Annotated[ServiceName | None, Meta(description="Service in front of the servers.")] = None
     server_name: Annotated[
         str,
         Meta(max_length=253),
-        checked(check_host, "Name that certificates must hold; empty: the host of the address."),
+        checked(
+            check_host, "Name to verify the server certificates against. Default: the host of the address."
+        ),
     ] = ""
     ca_secret_ref: Annotated[CaSecret | None, Meta(description="Secret with the CA to trust.")] = None
     ca_file: Annotated[
-        str, Meta(max_length=4096), checked(check_folder, "Without Kubernetes: the file with the CA.")
+        str, Meta(max_length=4096), checked(check_folder, "Outside Kubernetes: the CA certificate file.")
     ] = ""
     client_cert_secret_ref: Annotated[
         ClientCertificateSecret | None,
-        Meta(description="Secret with tls.crt and tls.key, for servers that demand a client certificate."),
+        Meta(description="Secret with tls.crt and tls.key, for servers that require a client certificate."),
     ] = None
     client_cert_file: Annotated[
         str,
         Meta(max_length=4096),
-        checked(check_folder, "Without Kubernetes: the file with the client certificate, PEM."),
+        checked(check_folder, "Outside Kubernetes: the client certificate file, in PEM format."),
     ] = ""
     client_key_file: Annotated[
-        str, Meta(max_length=4096), checked(check_folder, "Without Kubernetes: the file with its key, PEM.")
+        str,
+        Meta(max_length=4096),
+        checked(check_folder, "Outside Kubernetes: the client key file, in PEM format."),
     ] = ""
     allow_insecure: Annotated[
-        bool, Meta(description="Accept addresses with http that are not on the machine itself.")
+        bool, Meta(description="Allow http addresses that are not on this machine.")
     ] = False
 
     @property

@@ -24,7 +24,9 @@ def parse_recipient(text: str) -> Any:
 
 
 check_recipient = TextRule(
-    expected="expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa ...; never the private one",
+    expected=(
+        "expected a complete public key (age1..., ssh-ed25519 ... or ssh-rsa ...), never the private key"
+    ),
     pattern=r"age1[a-z0-9]{58}|ssh-(?:ed25519|rsa) [A-Za-z0-9+/=]+(?: .*)?",
     max_length=2048,
     check=parse_recipient,
@@ -44,6 +46,9 @@ class EncryptionSpec(DocumentPart, frozen=True, kw_only=True):
         Meta(
             min_length=1,
             max_length=MOST_RECIPIENTS,
-            description="Public keys. The private key of each one decrypts the backups. Name two.",
+            description=(
+                "Public keys to encrypt to. Any one of their private keys decrypts the backups. List at "
+                "least two."
+            ),
         ),
     ]

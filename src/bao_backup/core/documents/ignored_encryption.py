@@ -15,8 +15,8 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import Problem
 
-_IGNORED = "this field is ignored, and encrypts nothing; did you mean spec.backup.target.encryption?"
-_EMPTY = "this field is empty, and so it is ignored; list public keys in its recipients, or remove it"
+_IGNORED = 'this field is ignored, so it encrypts nothing. Did you mean "spec.backup.target.encryption"?'
+_EMPTY = "this field is empty and is ignored; list public keys under recipients, or remove it"
 _AGE_KEY = re.compile(r"age1[a-z0-9]{58}")
 #: Others write these. They repeat our fields, or have recipients of their own.
 _NOT_THE_AUTHORS = frozenset({"status", "managedFields", "sops"})

@@ -41,10 +41,10 @@ def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> I
         yield f"jobTemplate.{path}", expected
     for used in targets:
         if not used.target.provider.facts.remote and not _is_mounted(used, template):
-            writable = ", and that is not read-only," if used.writes else ""
+            writable = " and is not read-only," if used.writes else ""
             yield (
                 "jobTemplate.volumeMounts",
-                f"expected a mount that {used.path} is in{writable} for provider {used.target.provider}",
+                f"expected a mount that contains {used.path}{writable} for provider {used.target.provider}",
             )
 
 
@@ -66,7 +66,7 @@ def account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[st
     if template.service_account_name and identity and identity.service_account_annotations:
         yield (
             "workloadIdentity.serviceAccountAnnotations",
-            "expected none, since jobTemplate.serviceAccountName is somebody else's to annotate",
+            "expected no value: bao-backup does not annotate the account in jobTemplate.serviceAccountName",
         )
 
 
@@ -75,13 +75,16 @@ def _problems(template: JobTemplate, *, with_role: bool) -> Iterator[tuple[str, 
         name = str(variable.get("name"))
         is_own = name.startswith(OWN_VARIABLES) and name != VERBOSE
         if is_own or (with_role and name in ROLE_VARIABLES):
-            yield f"env[{number}].name", "expected none of the variables that the run gets its settings by"
+            yield (
+                f"env[{number}].name",
+                "expected a different name: this variable is reserved for the settings of the run",
+            )
     for number, volume in enumerate(template.volumes):
         if not _is_name(volume.get("name")):
             yield f"volumes[{number}].name", f'expected a name that does not begin with "{OWN_VOLUME}"'
         if "hostPath" in volume:
             # People who may edit a cluster's document must not gain access to the nodes.
-            yield f"volumes[{number}].hostPath", "expected another kind of volume, not a folder of the node"
+            yield f"volumes[{number}].hostPath", "expected a different volume type: hostPath is not allowed"
     names = {volume.get("name") for volume in template.volumes if _is_name(volume.get("name"))}
     for number, mount in enumerate(template.volume_mounts):
         if not _is_name(mount.get("name")) or mount["name"] not in names:
@@ -89,7 +92,7 @@ def _problems(template: JobTemplate, *, with_role: bool) -> Iterator[tuple[str, 
         if not _is_free(mount.get("mountPath")):
             yield (
                 f"volumeMounts[{number}].mountPath",
-                f"expected an absolute path beside {', '.join(OWN_FOLDERS)}, which the run uses",
+                f"expected an absolute path outside {', '.join(OWN_FOLDERS)}, which the run uses",
             )
 
 

@@ -24,7 +24,7 @@ TAG_RULES = (
     Rule(
         "tags",
         EachKey("tags", rf"{_TAG}{{1,128}}", excluded="(?i)^aws:"),
-        "expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws: before them",
+        "expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without the prefix aws:",
     ),
     Rule(
         "tags",
@@ -36,23 +36,23 @@ METADATA_RULES = (
     Rule(
         "metadata",
         EachKey("metadata", "[a-z][a-z0-9_]{0,127}"),
-        "expected names of lower-case letters, digits and _, that begin with a letter",
+        "expected names that begin with a letter and contain only lower-case letters, digits and _",
     ),
     Rule(
         "metadata",
         EachValue("metadata", "[!-~](?:[ -~]*[!-~])?"),
-        "expected values in ASCII, not empty and without spaces around them",
+        "expected non-empty ASCII values without leading or trailing spaces",
     ),
     Rule(
         "metadata",
         AtMost("metadata", LARGEST_METADATA),
-        f"expected at most {LARGEST_METADATA} bytes in all, names and values",
+        f"expected names and values to total at most {LARGEST_METADATA} bytes",
     ),
 )
 
 
 #: The message for storage classes without immediate reads.
-READ_AT_ONCE = "expected a class that can be read at once: receipts, verify and restore read it"
+READ_AT_ONCE = "expected a class with immediate access: receipts, verify and restore need to read the objects"
 
 
 def in_archive(provider: Provider) -> OneOf:

@@ -24,11 +24,11 @@ from bao_backup.core.storage.providers import Provider
 
 #: The reasons for refusing these options.
 NO_CUSTOMER_KEYS = (
-    "expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have to be beside each request, in "
-    "whatever lists, verifies or restores, and a backup is lost with it"
+    "expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because every command that lists, "
+    "verifies or restores would need the key, and losing the key would lose the backups"
 )
 NO_SCOPE = (
-    "expected none: blocks are uploaded without naming a scope; set the container's default encryption scope"
+    "expected no value: uploads cannot specify a scope; set the container's default encryption scope instead"
 )
 
 
@@ -57,21 +57,21 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
         Rule(
             "sse",
             ~Given("kmsKeyId") | OneOf("sse", (Encryption.KMS, Encryption.KMS_DSSE)),
-            "expected aws:kms or aws:kms:dsse, since there is a kmsKeyId",
+            "expected aws:kms or aws:kms:dsse, because kmsKeyId is set",
         ),
         Rule("storageClass", ~in_archive(Provider.S3), READ_AT_ONCE),
         *TAG_RULES,
-        only_if("stsEndpoint", Matches("stsEndpoint", "^https://"), "expected a URL with https"),
+        only_if("stsEndpoint", Matches("stsEndpoint", "^https://"), "expected an https URL"),
     )
 
     region: Annotated[
         Annotated[str, Meta(max_length=64)] | None,
-        Meta(description="Wins over the target's region; empty: the default region."),
+        Meta(description="Overrides the target's region. If both are empty, the default region is used."),
     ] = None
-    use_path_style: Annotated[bool | None, Meta(description="Wins over the target's usePathStyle.")] = None
+    use_path_style: Annotated[bool | None, Meta(description="Overrides the target's usePathStyle.")] = None
     role_arn: Annotated[
         Annotated[str, Meta(max_length=2048)] | None,
-        Meta(description="Wins over the target's roleArn; empty: no role."),
+        Meta(description="Overrides the target's roleArn. If both are empty, no role is assumed."),
     ] = None
     sse: Annotated[Encryption | None, Meta(description="Server-side encryption of the objects.")] = None
     kms_key_id: Annotated[
@@ -80,24 +80,33 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
     storage_class: Annotated[
         str,
         Meta(max_length=64),
-        checked(check_storage_class, "Another name of the target's storageClass."),
+        checked(check_storage_class, "Alias of the target's storageClass."),
     ] = ""
     tags: Annotated[
         dict[str, Annotated[str, Meta(max_length=256)]],
-        Meta(max_length=10, description="Another name of the target's tags."),
+        Meta(max_length=10, description="Alias of the target's tags."),
     ] = msgspec.field(default_factory=dict)
     checksum: Annotated[
         Checksum | None,
-        Meta(description="What the store compares and keeps for each part, beside the request's signature."),
+        Meta(
+            description=(
+                "Checksum that the store verifies and keeps for each part, in addition to the request "
+                "signature."
+            )
+        ),
     ] = None
     sts_endpoint: Annotated[
         str,
         Meta(max_length=2048),
-        checked(check_endpoint, "URL of the token service; empty: the store's own, or Amazon's."),
+        checked(check_endpoint, "URL of the STS endpoint. Default: the store's own endpoint, or Amazon's."),
     ] = ""
     object_lock: Annotated[
         bool,
-        Meta(description="The bucket's default retention locks objects: a refused delete is expected."),
+        Meta(
+            description=(
+                "Set if the bucket's default retention locks objects, so that refused deletes are expected."
+            )
+        ),
     ] = False
 
 
@@ -123,8 +132,13 @@ class AzureOptions(DocumentPart, frozen=True, kw_only=True):
         str, Meta(min_length=1, max_length=64, description="Name of the storage account.")
     ]
     container: Annotated[
-        str, Meta(max_length=255), checked(check_bucket, "Container; empty: the bucket's name.")
+        str,
+        Meta(max_length=255),
+        checked(check_bucket, "Name of the container. Default: the value of bucket."),
     ] = ""
     encryption_scope: Annotated[
-        str, Meta(max_length=64, description="Refused: set the container's default encryption scope.")
+        str,
+        Meta(
+            max_length=64, description="Not supported: set the container's default encryption scope instead."
+        ),
     ] = ""

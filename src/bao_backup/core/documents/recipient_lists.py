@@ -40,7 +40,7 @@ def keys_of_line(line: str) -> KeysOfLine:
     keys: list[str] = []
     problem = ""
     if comment and _KEY.search(comment[0]):
-        problem = "expected no key behind a #: list it by itself, or remove it"
+        problem = "expected no key after a #: list the key separately, or remove it"
     in_comment, end = False, 0
     for found in _KEY.finditer(line):
         key = " ".join(found[0].split())
@@ -96,6 +96,6 @@ def read_recipients(texts: Iterable[str], source: str) -> tuple[str, ...]:
                 raise ConfigurationError(f"read {which} of {source}", found.problem, hint=_HINT)
     unique = tuple(dict.fromkeys(keys))
     if len(unique) > MAX_KEYS or sum(map(len, unique)) > MAX_KEY_CHARACTERS:
-        why = f"it has more than {MAX_KEYS} keys, or more than {MAX_KEY_CHARACTERS // 1024} KiB of them"
-        raise ConfigurationError(f"read the recipients of {source}", why, hint="name fewer recipients")
+        why = f"there are more than {MAX_KEYS} keys, or more than {MAX_KEY_CHARACTERS // 1024} KiB of keys"
+        raise ConfigurationError(f"read the recipients of {source}", why, hint="use fewer recipients")
     return unique

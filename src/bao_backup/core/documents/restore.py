@@ -34,11 +34,11 @@ from bao_backup.core.values import Moment, Value
 
 RESTORE_KIND = "OpenBaoRestore"
 _LARGEST_OBJECT = 5 * 1024**4
-_Ignored = Annotated[Any, Meta(description="Of a later version: accepted, and ignored.")]
+_Ignored = Annotated[Any, Meta(description="Field of a later version: accepted and ignored.")]
 
 
 check_key = TextRule(
-    expected='expected a key like "prefix/namespace/cluster/name.snap", no part of it empty, "." or ".."',
+    expected='expected a key like "prefix/namespace/cluster/name.snap", with no empty, "." or ".." segment',
     pattern=r"[^/]+(?:/[^/]+)*",
     excluded=r"(?:^|/)\.\.?(?:/|$)",
     check=settings.check_key,
@@ -63,18 +63,18 @@ class RestoreSourceSpec(DocumentPart, frozen=True, kw_only=True):
         str, checked(check_target_name, "Use only this target of the cluster, also for the safety backup.")
     ] = ""
     key: Annotated[str, Meta(max_length=1024), checked(check_key, "Key of the backup's object.")] = ""
-    latest: Annotated[bool, Meta(description="The newest good backup of the cluster.")] = False
+    latest: Annotated[bool, Meta(description="Restore the cluster's newest good backup.")] = False
     before: Annotated[
-        Moment | None, Meta(description="The newest good backup of the cluster until this time.")
+        Moment | None, Meta(description="Restore the cluster's newest good backup up to this time.")
     ] = None
     expected_digest: Annotated[
         str, Meta(max_length=71), checked(check_digest, "The object must have this digest, sha256:HEX.")
     ] = ""
     expected_cluster_id: Annotated[
-        str, Meta(max_length=128, description="The backup must be of the cluster with this id.")
+        str, Meta(max_length=128, description="The backup must come from the cluster with this ID.")
     ] = msgspec.field(default="", name="expectedClusterID")
     expected_version: Annotated[
-        str, Meta(max_length=64, description="The backup must be of a server of this version.")
+        str, Meta(max_length=64, description="The backup must come from a server with this version.")
     ] = ""
     expected_size: Annotated[
         Annotated[int, Meta(ge=1, le=_LARGEST_OBJECT)] | None,
@@ -98,53 +98,57 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
         only_if(
             "initialize",
             ~(Given("auth") | Given("jwtAuthRole") | Given("tokenSecretRef.name")),
-            "expected no auth, jwtAuthRole or tokenSecretRef with it: an empty server has no logins",
+            "expected auth, jwtAuthRole and tokenSecretRef to be unset: an empty server has no logins",
         ),
     )
 
     cluster: Annotated[
-        str, Meta(min_length=1), checked(check_object_name, "Name of the OpenBaoCluster that is overwritten.")
+        str, Meta(min_length=1), checked(check_object_name, "Name of the OpenBaoCluster to overwrite.")
     ]
-    source: Annotated[RestoreSourceSpec, Meta(description="The backup.")]
+    source: Annotated[RestoreSourceSpec, Meta(description="The backup to restore.")]
     initialize: Annotated[
         bool,
         Meta(
-            description="Initialise empty servers, and restore into them, without a login or a safety backup."
-            " It is refused if any server is initialised."
+            description=(
+                "Initialise empty servers and restore into them, without a login or a safety backup. Fails "
+                "if any server is already initialised."
+            )
         ),
     ] = False
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
     auth: Annotated[Auth | None, Meta(description="How to log in.")] = None
     identity_secret_ref: Annotated[
-        SecretName | None, Meta(description="Secret whose files are identities that decrypt the backup.")
+        SecretName | None, Meta(description="Secret with the identities (private keys) that decrypt backups.")
     ] = None
     image: Annotated[
-        str, Meta(max_length=1024, description="Image of the run; empty: the manager's own.")
+        str, Meta(max_length=1024, description="Container image for the run. Default: the manager's image.")
     ] = ""
     force: Annotated[
         bool,
         STORED_DEFAULT,
-        Meta(description="Also restore backups with other seal keys, and backups of a newer version."),
+        Meta(description="Allow backups with different seal keys, and backups from a newer version."),
     ] = False
     accept_other_keys: Annotated[
         bool,
-        Meta(description="Also restore if the cluster needs other unseal keys afterwards."),
+        Meta(description="Restore even if the cluster will need different unseal keys afterwards."),
     ] = False
     override_operation_lock: Annotated[
         bool,
         STORED_DEFAULT,
-        Meta(description="Take over the cluster's lock if somebody else holds it. Needs force."),
+        Meta(description="Take over the cluster's lock if another operation holds it. Requires force."),
     ] = False
     safety_backup: Annotated[
-        bool, Meta(description="Back up the present data first, if the cluster is healthy.")
+        bool, Meta(description="Back up the current data first, if the cluster is healthy.")
     ] = True
     active_deadline_seconds: Annotated[
-        int, Meta(ge=10, le=7 * 24 * 3600, description="How long the restore may take.")
+        int, Meta(ge=10, le=7 * 24 * 3600, description="Timeout for the restore.")
     ] = 4 * 3600
-    job_template: Annotated[JobTemplate | None, Meta(description="For the run's Job.")] = None
+    job_template: Annotated[
+        JobTemplate | None, Meta(description="Additional settings for the restore's Job.")
+    ] = None
     cluster_template: Annotated[
-        Any, Meta(description="Of a later version: a restore into a cluster of its own is not done here.")
+        Any, Meta(description="Field of a later version. Restoring into a separate cluster is not supported.")
     ] = None
     target_lifecycle: _Ignored = None
     cleanup_after_seconds: _Ignored = None
@@ -170,7 +174,7 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
         yield from super().faults()
         if self.cluster_template is not None:
             # Ignoring this field would overwrite the cluster that it should protect.
-            yield "clusterTemplate", "expected none: a restore into a cluster of its own is not supported"
+            yield "clusterTemplate", "expected no value: restoring into a separate cluster is not supported"
 
 
 class RestorePhase(StrEnum):
@@ -196,14 +200,14 @@ class RestoreStatus(Value, frozen=True, kw_only=True):
     phase: Annotated[RestorePhase, STORED_DEFAULT, Meta(description="Phase of the restore.")] = (
         RestorePhase.PENDING
     )
-    start_time: Annotated[datetime | None, Meta(description="When it began.")] = None
-    completion_time: Annotated[
-        datetime | None, Meta(description="When it ended, with or without success.")
-    ] = None
+    start_time: Annotated[datetime | None, Meta(description="When the restore started.")] = None
+    completion_time: Annotated[datetime | None, Meta(description="When the restore succeeded or failed.")] = (
+        None
+    )
     snapshot_key: Annotated[str, Meta(description="Key of the object that is restored.")] = ""
-    snapshot_size: Annotated[int, Meta(description="Its bytes.")] = 0
+    snapshot_size: Annotated[int, Meta(description="Size of the object in bytes.")] = 0
     snapshot_target: Annotated[
-        str, Meta(description="Name of the target that supplied it, if the restore searched several.")
+        str, Meta(description="Name of the target that supplied the backup, if the restore searched several.")
     ] = ""
     safety_backup_key: Annotated[
         str, Meta(description="Key of the safety backup: restore it to undo this restore.")
@@ -211,12 +215,10 @@ class RestoreStatus(Value, frozen=True, kw_only=True):
     safety_backup_target: Annotated[
         str, Meta(description="Name of the cluster's target that has the safety backup.")
     ] = ""
-    run_uid: Annotated[str, Meta(description="Uid of the only Job that may restore.")] = msgspec.field(
-        default="", name="runUID"
+    run_uid: Annotated[str, Meta(description="UID of the only Job that may perform the restore.")] = (
+        msgspec.field(default="", name="runUID")
     )
-    reason: Annotated[
-        str, Meta(description="Reason for waiting, or for the result, as one word for machines.")
-    ] = ""
+    reason: Annotated[str, Meta(description="Machine-readable reason for the wait or the result.")] = ""
     message: Annotated[str, Meta(description="What happened, and what to do next.")] = ""
     conditions: tuple[Condition, ...] = ()
 

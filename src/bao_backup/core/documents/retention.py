@@ -16,7 +16,7 @@ _Count = Annotated[int, Meta(ge=0, le=_LARGEST_INT32)]
 
 
 def _newest_of_each(units: str) -> Meta:
-    return Meta(description=f"Also keep the newest backup of each of this number of {units}.")
+    return Meta(description=f"Also keep the newest backup of each period, for this many {units}.")
 
 
 class ClassRetention(DocumentPart, frozen=True, kw_only=True):
@@ -24,10 +24,15 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
 
     max_count: Annotated[
         _Count,
-        Meta(description="Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for a day."),
+        Meta(
+            description=(
+                "Keep this many of the newest backups; 0 means no limit. Above 200, 2% more may remain for a "
+                "day."
+            )
+        ),
     ] = 0
     max_age: Annotated[
-        str, checked(check_age, "Drop backups older than this duration, e.g. 30d; empty: no limit.")
+        str, checked(check_age, "Delete backups older than this, e.g. 30d. Default: no limit.")
     ] = ""
     keep_hourly: Annotated[_Count, _newest_of_each("hours")] = 0
     keep_daily: Annotated[_Count, _newest_of_each("days")] = 0
@@ -35,7 +40,7 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
     keep_monthly: Annotated[_Count, _newest_of_each("months")] = 0
     keep_yearly: Annotated[_Count, _newest_of_each("years")] = 0
     min_keep: Annotated[
-        _Count, Meta(description="Number of good backups that are always kept. The newest is never dropped.")
+        _Count, Meta(description="Minimum number of good backups to keep. The newest is never deleted.")
     ] = 1
 
     def policy_fields(self) -> dict[str, Any]:
@@ -49,13 +54,19 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
 
     pre_upgrade: Annotated[
         ClassRetention | None,
-        Meta(description="Rules for backups before upgrades. Without rules, they are kept for ever."),
+        Meta(description="Rules for pre-upgrade backups. Without rules, they are kept forever."),
     ] = None
     count_adopted: Annotated[
-        bool, Meta(description="Also count backups that verify adopted; otherwise only age drops them.")
+        bool,
+        Meta(description="Also count backups that verify adopted. Otherwise, they are only deleted by age."),
     ] = False
     evidence_days: Annotated[
-        int, Meta(ge=1, le=36_600, description="Days to keep the evidence of a deleted backup, for report.")
+        int,
+        Meta(
+            ge=1,
+            le=36_600,
+            description="Days to keep the evidence of a deleted backup, for the report command.",
+        ),
     ] = EVIDENCE_DAYS
 
     def policy(self, time_zone: str = "UTC") -> RetentionPolicy:

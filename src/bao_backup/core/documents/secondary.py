@@ -24,7 +24,7 @@ MOST_SECONDARY = 4
 PLACE = dict.fromkeys(["provider", *(field for provider in Provider for field in provider.facts.place)])
 
 check_target_name = TextRule(
-    expected='expected a short name of lower-case letters, digits and -, as "offsite"',
+    expected='expected a short name of lower-case letters, digits and -, such as "offsite"',
     pattern=r"[a-z](?:[-a-z0-9]*[a-z0-9])?",
     max_length=20,
 )
@@ -35,27 +35,36 @@ class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         only_if(
-            "prune", Given("retention"), "expected retention beside it: without rules nothing is deleted"
+            "prune", Given("retention"), "expected retention to be set too: without rules, nothing is deleted"
         ),
     )
 
-    name: Annotated[str, Meta(min_length=1), checked(check_target_name, "Its name, as for --target-name.")]
+    name: Annotated[
+        str, Meta(min_length=1), checked(check_target_name, "Name of the target, as used with --target-name.")
+    ]
     target: Annotated[
-        Target, Meta(description="Where copies go. They keep their keys, and so the path prefix.")
+        Target, Meta(description="Where copies are stored. They keep their keys, including the path prefix.")
     ]
     schedule: Annotated[
-        str, checked(check_schedule, "When to copy what is missing there; empty: after every backup.")
+        str, checked(check_schedule, "When to copy missing backups. Default: after every backup.")
     ] = ""
     fallback: Annotated[
         bool,
-        Meta(description="Take the backup when the primary target cannot. It is then trusted like that one."),
+        Meta(
+            description=(
+                "Store the backup here when the primary target fails. This target is then trusted like the "
+                "primary."
+            )
+        ),
     ] = False
     retention: Annotated[
-        RetentionSpec | None, Meta(description="How long it keeps backups. Default: for ever.")
+        RetentionSpec | None, Meta(description="How long this target keeps backups. Default: forever.")
     ] = None
     prune: Annotated[
         PruneSpec | None,
-        Meta(description="Apply its retention by runs of their own, with other credentials of the store."),
+        Meta(
+            description="Apply this target's retention in separate runs, with separate storage credentials."
+        ),
     ] = None
 
 
@@ -70,13 +79,13 @@ def clashes(
         if not each or not each.target:  # it is wrong, which is reported already
             continue
         if each.name in names:
-            yield f"{field}.name", f"expected a name that no other target has: {', '.join(sorted(names))}"
+            yield f"{field}.name", f"expected a unique name; already in use: {', '.join(sorted(names))}"
         if _place(each.target) in places:
-            yield f"{field}.target", "expected another bucket or folder than those of the other targets"
+            yield f"{field}.target", "expected a bucket or folder that no other target uses"
         if primary and each.target.path_prefix.strip("/") not in {"", primary.path_prefix.strip("/")}:
             yield (
                 f"{field}.target.pathPrefix",
-                "expected that of the backups, or none: copies keep their keys",
+                "expected the primary target's prefix, or no value: copies keep their keys",
             )
         names.add(each.name or PRIMARY)
         places.append(_place(each.target))
@@ -91,7 +100,10 @@ def encryption_faults(
     others = [(f"secondaryTargets[{n}]", each.target) for n, each in enumerate(secondaries) if each]
     for field, target in (*others, ("copy", copy.target if copy else None)):
         if target and target.recipients and not _same_recipients(target, primary):
-            why = "encrypted backups are copied byte for byte, and other recipients would need a private key"
+            why = (
+                "encrypted backups are copied byte for byte, and changing their recipients would need a "
+                "private key"
+            )
             yield f"{field}.target.encryption", f"expected the recipients of the primary target: {why}"
 
 

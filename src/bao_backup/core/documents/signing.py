@@ -36,11 +36,19 @@ class TrustedKey(DocumentPart, frozen=True, kw_only=True):
     )
 
     public_key: Annotated[
-        str, Meta(max_length=60, description="Ed25519 public key: base64, as between the lines of its PEM.")
+        str,
+        Meta(
+            max_length=60,
+            description=(
+                "Ed25519 public key in base64: the text between the BEGIN and END lines of its PEM file."
+            ),
+        ),
     ]
     not_before: Annotated[
-        Annotated[datetime, Meta(tz=True)] | None, Meta(description="Only backups from this time on.")
+        Annotated[datetime, Meta(tz=True)] | None,
+        Meta(description="Trust the key only for backups from this time on."),
     ] = None
     not_after: Annotated[
-        Annotated[datetime, Meta(tz=True)] | None, Meta(description="Only backups until this time.")
+        Annotated[datetime, Meta(tz=True)] | None,
+        Meta(description="Trust the key only for backups up to this time."),
     ] = None

@@ -44,18 +44,18 @@ from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 MIB = 1024 * 1024
 #: The warning of runs and managers about `insecureSkipVerify`.
 NOT_VERIFIED = (
-    "the store's certificate is not verified (spec.backup.target.insecureSkipVerify): anyone who is between "
-    "may read and change backups; give the store's CA as caCert beside its credentials"
+    "the store's certificate is not verified (spec.backup.target.insecureSkipVerify), so anyone on the "
+    "network path can read and change backups; add the store's CA to its credentials as caCert"
 )
 #: The same about `allowInsecure`.
 IN_CLEAR = (
-    "the store is asked over plain HTTP (spec.backup.target.allowInsecure): everybody on the way may read "
-    "its credentials, and change backups; use https"
+    "the connection to the store uses plain HTTP (spec.backup.target.allowInsecure), so anyone on the "
+    "network path can read its credentials and change backups; use https"
 )
 
 
 check_path_prefix = TextRule(
-    expected='expected a path of folders, none of them empty, "." or ".."',
+    expected='expected a path with no empty, "." or ".." segment',
     pattern=r"/*(?:[^/]+(?:/[^/]+)*)?/*",
     excluded=r"(?:^|/)\.\.?(?:/|$)",
     check=checked_path_prefix,
@@ -67,30 +67,36 @@ class SecretName(DocumentPart, frozen=True, kw_only=True):
 
     is_local: ClassVar[bool] = True
 
-    name: Annotated[str, STORED_DEFAULT, checked(check_object_name, "Name of the Secret; empty: none.")] = ""
+    name: Annotated[
+        str, STORED_DEFAULT, checked(check_object_name, "Name of the Secret. Empty means no Secret.")
+    ] = ""
 
 
 class ObjectLock(DocumentPart, frozen=True, kw_only=True):
     """A lock on each object of a run: the backup and its receipt."""
 
-    mode: Annotated[LockMode, Meta(description="COMPLIANCE: nobody can end the lock early.")]
-    days: Annotated[int, Meta(ge=1, le=36500, description="Days, counted from the start of the upload.")]
+    mode: Annotated[
+        LockMode, Meta(description="Lock mode. With COMPLIANCE, nobody can remove the lock early.")
+    ]
+    days: Annotated[
+        int, Meta(ge=1, le=36500, description="Days to lock each object, from the start of its upload.")
+    ]
 
 
 class WorkloadIdentity(DocumentPart, frozen=True, kw_only=True):
     """The cloud identity of the run's pod."""
 
     service_account_annotations: Annotated[
-        dict[str, str], Meta(max_length=64, description="Set on the run's ServiceAccount.")
+        dict[str, str], Meta(max_length=64, description="Annotations for the run's ServiceAccount.")
     ] = msgspec.field(default_factory=dict)
-    pod_labels: Annotated[dict[str, str], Meta(max_length=64, description="Set on the run's pod.")] = (
+    pod_labels: Annotated[dict[str, str], Meta(max_length=64, description="Labels for the run's pod.")] = (
         msgspec.field(default_factory=dict)
     )
 
 
 #: Whether the target is a bucket, and not a folder.
 _REMOTE = OneOf("provider", tuple(provider for provider in Provider if provider.facts.remote))
-_TWICE = "expected either {0} or s3.{0}: they are the same"
+_TWICE = "expected either {0} or its alias s3.{0}, not both"
 
 
 def _rules_of(provider: Provider) -> Iterator[Rule]:
@@ -99,7 +105,7 @@ def _rules_of(provider: Provider) -> Iterator[Rule]:
     for field in provider.facts.own_fields:
         yield only_if(field, chosen, f"expected only with provider {provider}")
     for field, why in provider.facts.lacks.items():
-        yield only_if(field, ~chosen, f"expected none with provider {provider}: {why}")
+        yield only_if(field, ~chosen, f"expected no value with provider {provider}: {why}")
     if provider.facts.archive_classes:
         yield Rule("storageClass", ~chosen | ~in_archive(provider), READ_AT_ONCE)
 
@@ -112,8 +118,8 @@ class Target(DocumentPart, frozen=True, kw_only=True):
 
     decisive: ClassVar[tuple[str, ...]] = ("provider",)
     rules: ClassVar[tuple[Rule, ...]] = (
-        Rule("path", Given("path") | _REMOTE, "expected the folder, for provider file"),
-        Rule("bucket", Given("bucket") | ~_REMOTE, "expected a text that is not empty, and it is missing"),
+        Rule("path", Given("path") | _REMOTE, "expected a folder, which provider file requires"),
+        Rule("bucket", Given("bucket") | ~_REMOTE, "required field is missing (expected a non-empty string)"),
         *_RULES_OF_PROVIDERS,
         only_if("storageClass", ~Given("s3.storageClass"), _TWICE.format("storageClass")),
         only_if("tags", ~Given("s3.tags"), _TWICE.format("tags")),
@@ -121,14 +127,19 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         *METADATA_RULES,
     )
 
-    provider: Annotated[Provider, STORED_DEFAULT, Meta(description="Kind of storage.")] = Provider.S3
+    provider: Annotated[Provider, STORED_DEFAULT, Meta(description="Storage provider.")] = Provider.S3
     endpoint: Annotated[
-        str, Meta(max_length=2048), checked(check_endpoint, "URL of the service; empty: the provider's own.")
+        str,
+        Meta(max_length=2048),
+        checked(check_endpoint, "URL of the storage service. Default: the provider's endpoint."),
     ] = ""
     bucket: Annotated[
         str,
         Meta(max_length=255),
-        checked(check_bucket, "Bucket; with azure the container. Required unless the provider is file."),
+        checked(
+            check_bucket,
+            "Name of the bucket, or of the container with azure. Required unless the provider is file.",
+        ),
     ] = ""
     path: Annotated[
         str, Meta(max_length=4096), checked(check_folder, "Folder of a mounted volume; provider file only.")
@@ -137,7 +148,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         bool, Meta(description="Provider file only: back up only while a disk is mounted at the path.")
     ] = False
     path_prefix: Annotated[
-        str, Meta(max_length=1024), checked(check_path_prefix, "Before the namespace in each key.")
+        str, Meta(max_length=1024), checked(check_path_prefix, "Prefix of each key, before the namespace.")
     ] = ""
     credentials_secret_ref: Annotated[
         SecretName | None, Meta(description="Secret with the storage credentials.")
@@ -146,35 +157,35 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         int,
         STORED_DEFAULT,
         SIZE,
-        Meta(ge=5 * MIB, le=5 * 1024 * MIB, description="Bytes of each part of an upload."),
+        Meta(ge=5 * MIB, le=5 * 1024 * MIB, description="Size of each part of an upload, in bytes."),
     ] = 10 * MIB
     concurrency: Annotated[
-        int, STORED_DEFAULT, Meta(ge=1, le=10, description="Number of parts that are uploaded at once.")
+        int, STORED_DEFAULT, Meta(ge=1, le=10, description="Number of parts to upload in parallel.")
     ] = 3
     region: Annotated[
         str, STORED_DEFAULT, Meta(max_length=64, description="S3 only: region of the bucket.")
     ] = DEFAULT_REGION
     role_arn: Annotated[
-        str, Meta(max_length=2048, description="S3 only: role to assume by web identity.")
+        str, Meta(max_length=2048, description="S3 only: role to assume with a web identity token.")
     ] = ""
     use_path_style: Annotated[
-        bool, STORED_DEFAULT, Meta(description="S3 only: put the bucket into the path of URLs.")
+        bool, STORED_DEFAULT, Meta(description="S3 only: use path-style URLs, with the bucket in the path.")
     ] = False
     storage_class: Annotated[
         str,
         Meta(max_length=64),
-        checked(check_storage_class, "Storage class or access tier of the objects; empty: the bucket's."),
+        checked(check_storage_class, "Storage class or access tier of the objects. Default: the bucket's."),
     ] = ""
     tags: Annotated[
         dict[str, Annotated[str, Meta(max_length=256)]],
-        Meta(max_length=10, description="Tags of the objects, s3 and azure."),
+        Meta(max_length=10, description="Tags of the objects, for s3 and azure."),
     ] = msgspec.field(default_factory=dict)
     metadata: Annotated[
         dict[str, Annotated[str, Meta(max_length=2048)]],
         Meta(max_length=32, description="Metadata of the objects, at most 2 KiB."),
     ] = msgspec.field(default_factory=dict)
     object_lock: Annotated[
-        ObjectLock | None, Meta(description="Lock each object; the bucket has to allow locks.")
+        ObjectLock | None, Meta(description="Lock each object. The bucket must allow object locks.")
     ] = None
     encryption: Annotated[
         EncryptionSpec | None, Meta(description="Encrypt backups before the upload, in the age format.")
@@ -182,33 +193,35 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     proxy: Annotated[
         str,
         Meta(max_length=2048),
-        checked(check_proxy, "URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run."),
+        checked(check_proxy, "URL of the HTTP proxy. Default: the run's HTTPS_PROXY and NO_PROXY."),
     ] = ""
     max_bytes_per_second: Annotated[
         Annotated[int, SIZE, Meta(ge=LEAST_BANDWIDTH, le=1024 * 1024 * MIB)] | None,
         Meta(description="Average bandwidth limit of an upload. Default: no limit."),
     ] = None
     connect_timeout_seconds: Annotated[
-        int, Meta(ge=1, le=300, description="How long a connection to the store may take.")
+        int, Meta(ge=1, le=300, description="Timeout for connecting to the store.")
     ] = 5
     request_timeout_seconds: Annotated[
-        int, Meta(ge=5, le=3600, description="How long one request may take, with a part as its body.")
+        int, Meta(ge=5, le=3600, description="Timeout for one request, including the upload of a part.")
     ] = 60
-    max_retries: Annotated[int, Meta(ge=0, le=20, description="How often a failed request is repeated.")] = 5
+    max_retries: Annotated[
+        int, Meta(ge=0, le=20, description="Maximum number of retries of a failed request.")
+    ] = 5
     retry_timeout_seconds: Annotated[
-        int, Meta(ge=1, le=3600, description="How long a failed request may be repeated.")
+        int, Meta(ge=1, le=3600, description="Maximum time to keep retrying a failed request.")
     ] = 60
     #: Seconds before the first retry.
     first_retry_pause: ClassVar[float] = 0.1
     insecure_skip_verify: Annotated[bool, Meta(description="Do not verify the store's certificate.")] = False
     allow_insecure: Annotated[
-        bool, Meta(description="Accept an endpoint with http that is not on the machine itself.")
+        bool, Meta(description="Allow an http endpoint that is not on this machine.")
     ] = False
     s3: Annotated[S3Options | None, Meta(description="Provider s3 only.")] = None
     gcs: Annotated[GcsOptions | None, Meta(description="Provider gcs only.")] = None
     azure: Annotated[AzureOptions | None, Meta(description="Provider azure only.")] = None
     workload_identity: Annotated[
-        WorkloadIdentity | None, Meta(description="The cloud's identity for the run's pod.")
+        WorkloadIdentity | None, Meta(description="Cloud identity for the run's pod.")
     ] = None
 
     def faults(self) -> Iterable[tuple[str, str]]:
@@ -221,7 +234,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
             yield "endpoint", EXPECTED_HTTPS_TARGET
         last = urlsplit(self.endpoint).path.strip("/").rpartition("/")[2]
         if last and last in {self.bucket, self.azure.container if self.azure else ""}:
-            yield "endpoint", f"expected the service's URL without the bucket at its end (/{last})"
+            yield "endpoint", f"expected the service URL without the bucket name at the end (/{last})"
 
     @property
     def credentials_secret(self) -> str:

@@ -23,9 +23,9 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.providers import Provider
 
-DOING = "read the target's URL"
+DOING = "parse the target URL"
 _FORMS = [provider.facts.url for provider in Provider]
-EXPECTED = f"write {', '.join(_FORMS[:-1])} or {_FORMS[-1]}"
+EXPECTED = f"use {', '.join(_FORMS[:-1])} or {_FORMS[-1]}"
 _PROVIDERS = {provider.facts.scheme: provider for provider in Provider}
 _FLAGS = ("pathStyle", "insecureSkipVerify", "allowInsecure", "requireMount")
 _BOOLEANS = {"true": True, "1": True, "false": False, "0": False}
@@ -41,25 +41,25 @@ def parse_target_url(text: str) -> Target:
         ConfigurationError: `why` says what is expected, and holds nothing of the URL that may be secret.
     """
     if not text.strip():
-        raise _wrong("it is empty")
+        raise _wrong("the URL is empty")
     if not text.isprintable():
-        raise _wrong("it holds a control character")
+        raise _wrong("the URL contains a control character")
     try:
         parts = urlsplit(text)
     except ValueError as error:
-        raise _wrong("it is not a URL") from error
+        raise _wrong("the value is not a URL") from error
     if "@" in parts.netloc:
-        hint = "leave them out of the URL: set the environment's variables, or give --credentials FOLDER"
-        raise ConfigurationError(DOING, "it holds a user name or a password", hint=hint)
+        hint = "remove them from the URL, and use environment variables or --credentials FOLDER"
+        raise ConfigurationError(DOING, "the URL contains a user name or password", hint=hint)
     provider = _PROVIDERS.get(parts.scheme)
     if provider is None or not text[len(parts.scheme) :].startswith("://"):
-        raise _wrong(f"it begins with none of {', '.join(f'{scheme}://' for scheme in _PROVIDERS)}")
+        raise _wrong(f"the URL must begin with one of {', '.join((f'{scheme}://' for scheme in _PROVIDERS))}")
     if parts.fragment:
-        raise _wrong("it has a part behind a #; write %23 for a # in a prefix")
+        raise _wrong("the URL has a fragment (#); write a # in a prefix as %23")
     path = _unescaped(parts.path)
     if not provider.facts.remote:
         if parts.netloc:
-            raise _wrong("a folder has no host: it is written with three slashes")
+            raise _wrong("a file URL has no host, so it needs three slashes")
         place = {"path": path.rstrip("/") or path[:1]}
     else:
         place = {"bucket": parts.netloc, "pathPrefix": path}
@@ -106,12 +106,12 @@ def _options(query: str, provider: Provider) -> dict[str, object]:
         escaped = query.replace("+", "%2B")
         pairs = parse_qsl(escaped, keep_blank_values=True, strict_parsing=True, errors="strict")
     except ValueError as error:
-        raise _wrong("what is behind its ? is not NAME=VALUE, joined by &") from error
+        raise _wrong("the query must consist of NAME=VALUE pairs, joined by &") from error
     document: dict[str, object] = {}
     seen: set[str] = set()
     for name, value in pairs:
         if name in seen:
-            raise _wrong(f"it has the option {name} twice")
+            raise _wrong(f"the option {name} appears twice")
         field, read = _option(name, value, provider)
         seen.add(name)
         part, _, last = field.rpartition(".")
@@ -123,16 +123,18 @@ def _option(name: str, value: str, provider: Provider) -> tuple[str, object]:
     options = provider.facts.url_options
     if name not in options:
         shown = f"the option {name}" if _HARMLESS.fullmatch(name) else "an option"
-        raise _wrong(f"{shown} is none of a {provider.facts.scheme}:// URL; there are {', '.join(options)}")
+        raise _wrong(
+            f"{shown} is not valid in {provider.facts.scheme}:// URLs; valid options: {', '.join(options)}"
+        )
     field = options[name]
     if name in _FLAGS:
         if value.lower() not in _BOOLEANS:
-            raise _wrong(f"expected true or false as {name}")
+            raise _wrong(f"{name} must be true or false")
         return field, _BOOLEANS[value.lower()]
     if name != "pathPrefix" and (not value or value != value.strip()):
-        raise _wrong(f"expected a value of {name}, without white space around it")
+        raise _wrong(f"{name} needs a value without leading or trailing white space")
     if name == "account" and not _ACCOUNT.fullmatch(value):
-        raise _wrong("expected the name of a storage account as account: lower-case letters and digits")
+        raise _wrong("account must be a storage account name: lower-case letters and digits")
     return field, value
 
 
@@ -140,7 +142,7 @@ def _unescaped(path: str) -> str:
     try:
         return unquote(path, errors="strict")
     except UnicodeDecodeError as error:
-        raise _wrong("what is behind a % in it is not UTF-8") from error
+        raise _wrong("a %-escape in the URL is not valid UTF-8") from error
 
 
 def _wrong(why: str) -> ConfigurationError:

@@ -45,13 +45,15 @@ class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, "When to read backups again, in the form of the backups' schedule."),
+        checked(check_schedule, "When to verify stored backups, in the same format as the backup schedule."),
     ]
     every_days: Annotated[
-        int, Meta(ge=1, le=3650, description="Read each backup at least once in this number of days.")
+        int, Meta(ge=1, le=3650, description="Verify each backup at least once in this many days.")
     ] = DEFAULT_EVERY_DAYS
     max_bytes_per_run: Annotated[
-        int, SIZE, Meta(ge=0, le=_MOST_BYTES, description="Read at most this number of bytes; 0: no limit.")
+        int,
+        SIZE,
+        Meta(ge=0, le=_MOST_BYTES, description="Read at most this many bytes in one run; 0 means no limit."),
     ] = 0
 
     @property
@@ -66,10 +68,10 @@ class PruneSpec(_BySchedule, frozen=True, kw_only=True):
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, "When to apply the retention, in the form of the backups' schedule."),
+        checked(check_schedule, "When to apply retention, in the same format as the backup schedule."),
     ]
     credentials_secret_ref: Annotated[
-        SecretName, Meta(description="Secret with credentials of the store that may delete.")
+        SecretName, Meta(description="Secret with storage credentials that are allowed to delete.")
     ]
 
     @property
@@ -84,17 +86,17 @@ class CopySpec(_BySchedule, frozen=True, kw_only=True):
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, "When to copy what is missing there, in the form of the backups' schedule."),
+        checked(check_schedule, "When to copy missing backups, in the same format as the backup schedule."),
     ]
     target: Annotated[
-        Target, Meta(description="The secondary target. Copies keep their keys, and so the path prefix.")
+        Target, Meta(description="The secondary target. Copies keep their keys, including the path prefix.")
     ]
     max_age: Annotated[
         str,
         checked(
             check_age,
-            "Copy only backups that are not older than this duration, e.g. 2d; empty: all. Set it if the "
-            "secondary target deletes backups by its own policy: otherwise they are copied again.",
+            "Do not copy backups older than this, e.g. 2d. Default: copy all. Set it if the secondary "
+            "target deletes backups by its own policy, or they are copied again.",
         ),
     ] = ""
 
@@ -116,11 +118,20 @@ class Canary(DocumentPart, frozen=True, kw_only=True):
     """A secret that a restored server must return."""
 
     path: Annotated[
-        str, Meta(min_length=1, max_length=1024, description="With its engine, and the namespace before it.")
+        str,
+        Meta(
+            min_length=1,
+            max_length=1024,
+            description="Path of the secret, including its namespace and engine.",
+        ),
     ]
     #: As `core.drill.canary.secret_digest` makes it; empty where any value will do.
     sha256: Annotated[
-        str, Meta(pattern="^([0-9a-f]{64})?$", description="Digest of its fields; see docs/how-to/drills.md.")
+        str,
+        Meta(
+            pattern="^([0-9a-f]{64})?$",
+            description="SHA-256 of the secret's fields as JSON, as jq -cjS prints them.",
+        ),
     ] = ""
 
 
@@ -131,7 +142,7 @@ class DrillServer(DocumentPart, frozen=True, kw_only=True):
         str,
         Meta(
             max_length=4096,
-            description="Path of the program, without Kubernetes. Default: bao or vault on the PATH.",
+            description="Outside Kubernetes: path of the server binary. Default: bao or vault on the PATH.",
         ),
     ] = ""
     image: Annotated[
@@ -142,12 +153,11 @@ class DrillServer(DocumentPart, frozen=True, kw_only=True):
         Meta(
             min_length=1,
             max_length=1024,
-            description="On Kubernetes: the nodes' seccomp profile that allows namespaces"
-            " (docs/how-to/drills.md).",
+            description="On Kubernetes: a seccomp profile on the nodes that allows creating namespaces.",
         ),
     ] = DRILL_PROFILE
     resources: Annotated[
-        dict[str, Any], Meta(description="On Kubernetes: resources of the container with the server.")
+        dict[str, Any], Meta(description="On Kubernetes: resources of the server's container.")
     ] = msgspec.field(default_factory=dict)
 
 
@@ -155,7 +165,12 @@ class DrillUnseal(DocumentPart, frozen=True, kw_only=True):
     """The keys of the backups' seal."""
 
     secret_ref: Annotated[
-        SecretName, Meta(description="Secret with the keys, by the names of docs/how-to/drills.md.")
+        SecretName,
+        Meta(
+            description=(
+                "Secret with unseal-keys (Shamir), static-key, transit-url and transit-token, or kms-key."
+            )
+        ),
     ]
 
 
@@ -176,35 +191,38 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
         Rule(
             "canaries",
             Given("unseal") | ~Given("canaries"),
-            "expected unseal beside it: without keys the server stays sealed",
+            "expected unseal to be set too: without keys, the server stays sealed",
         ),
     )
 
     schedule: Annotated[
-        str, checked(check_schedule, "When to restore a backup, in the form of the backups' schedule.")
+        str, checked(check_schedule, "When to run a drill, in the same format as the backup schedule.")
     ] = ""
     every_successful_backups: Annotated[
-        int, Meta(ge=0, le=10_000, description="Instead of a schedule: after so many backups.")
+        int,
+        Meta(
+            ge=0,
+            le=10_000,
+            description="Run a drill after this many successful backups, instead of on a schedule.",
+        ),
     ] = 0
     select: Annotated[DrillChoice, Meta(description="Which backup to restore.")] = DrillChoice.LATEST
     server: Annotated[
         DrillServer | None,
-        Meta(description="The server that loads backups. Without it, there are no drills."),
+        Meta(description="The server that loads backups. Without it, no drills run."),
     ] = None
     unseal: Annotated[
-        DrillUnseal | None, Meta(description="The seal's keys. Without them, a drill proves less.")
+        DrillUnseal | None, Meta(description="The seal's keys. Without them, a drill checks less.")
     ] = None
     identity_secret_ref: Annotated[
-        SecretName | None, Meta(description="Secret whose files are identities that decrypt backups.")
+        SecretName | None, Meta(description="Secret with the identities (private keys) that decrypt backups.")
     ] = None
     canaries: Annotated[
         tuple[Canary, ...], Meta(max_length=64, description="Secrets that the server must return.")
     ] = ()
-    deadline_seconds: Annotated[int, Meta(ge=60, le=24 * 3600, description="How long a drill may take.")] = (
-        3600
-    )
+    deadline_seconds: Annotated[int, Meta(ge=60, le=24 * 3600, description="Timeout for a drill.")] = 3600
     valid_days: Annotated[
-        int, Meta(ge=1, le=3650, description="How long a drill proves that backups restore.")
+        int, Meta(ge=1, le=3650, description="Days for which a successful drill remains valid.")
     ] = 30
 
     @property

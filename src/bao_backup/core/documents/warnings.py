@@ -33,7 +33,9 @@ def find_near_misses(
     for name, value in content.items():
         if name not in parts:
             if meant := _meant(kind, str(name)[:100]):
-                yield Problem(below(path, name), f"this field is ignored; did you mean {below(path, meant)}?")
+                yield Problem(
+                    below(path, name), f'unknown field, ignored. Did you mean "{below(path, meant)}"?'
+                )
         elif (inner := parts[name]) and isinstance(value, Mapping) and name != "status":
             yield from find_near_misses(inner, value, below(path, name))
 
@@ -55,17 +57,17 @@ def find_short_ages(backup: BackupSpec) -> Iterator[Problem]:
     retention = backup.retention or backup.retention_policy
     ages = []
     if retention:
-        ages.append((name, retention.max_age, backup.schedule, "it keeps no earlier backup"))
+        ages.append((name, retention.max_age, backup.schedule, "no earlier backup is kept"))
         before = retention.pre_upgrade.max_age if retention.pre_upgrade else ""
         if _is_minutes(before):
-            ages.append((f"{name}.preUpgrade", before, backup.schedule, "the next backup drops them"))
+            ages.append((f"{name}.preUpgrade", before, backup.schedule, "the next backup deletes them"))
     if backup.copy:
         ages.append(("copy", backup.copy.max_age, backup.copy.schedule, "some backups may never be copied"))
     for path, age, schedule, effect in ages:
         if age and parse_duration(age) < (period := _period_of(schedule)):
             unit = '; m means minutes, and a month is "30d"' if _is_minutes(age) else ""
             message = (
-                f"{age} is shorter than the schedule's period of {format_duration(period)}: {effect}{unit}"
+                f"{age} is shorter than the schedule's interval of {format_duration(period)}: {effect}{unit}"
             )
             yield Problem(f"spec.backup.{path}.maxAge", message)
 

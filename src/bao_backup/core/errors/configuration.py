@@ -14,7 +14,7 @@ class ConfigurationError(BaoBackupError):
 
     exit_code = 1
     reason = "InvalidConfiguration"
-    default_hint = "correct it and run again"
+    default_hint = "correct the configuration and try again"
 
 
 class Problem(msgspec.Struct, frozen=True):
@@ -46,7 +46,7 @@ class AnotherManagerError(ConfigurationError):
     """Another manager uses the state folder."""
 
     reason = "AnotherManager"
-    default_hint = "stop the other manager, or give this one a state directory of its own"
+    default_hint = "stop the other manager, or give this one its own state directory"
 
 
 class NotificationError(ConfigurationError):
@@ -67,4 +67,4 @@ class SnapshotPackedError(NotASnapshotError):
     """The data was compressed, encrypted or encoded. A whole snapshot may be inside."""
 
     reason = "SnapshotPacked"
-    default_hint = "unpack it, and use the snapshot inside"
+    default_hint = "unpack the file, and use the snapshot inside"

@@ -18,8 +18,8 @@ class UnknownTokenError(LoginError):
 
     reason = "TokenUnknown"
     default_hint = (
-        "use another token: this one has expired, was revoked, has no uses left, is mistyped, or is not "
-        "allowed from this address; with a document, replace it in its Secret; else run bao login"
+        "the token has expired, was revoked, has no uses left, is mistyped, or is not allowed from this "
+        "address; replace it in the Secret that the document names, or run bao login"
     )
 
 
@@ -27,7 +27,7 @@ class ServerClockError(LoginError):
     """The clocks of this machine and of the server differ too much."""
 
     reason = "ServerClockSkewed"
-    default_hint = "synchronize both clocks (NTP): the server checks tokens by its own time"
+    default_hint = "synchronize both clocks (NTP): the server validates tokens against its own clock"
 
 
 class LeaderError(BaoBackupError):
@@ -35,7 +35,7 @@ class LeaderError(BaoBackupError):
 
     exit_code = 3
     reason = "NoLeader"
-    default_hint = "check that the cluster is running and unsealed, and that the addresses are right"
+    default_hint = "check that the cluster is running and unsealed, and that the addresses are correct"
     transient = True
     #: Whether every address refused the connection: no server runs there yet, or the port is wrong.
     refused = False
@@ -50,7 +50,8 @@ class ServerAddressError(LeaderError):
 
     reason = "WrongAddress"
     default_hint = (
-        "correct addresses or service in spec.connection; without a document BAO_ADDR, --address or --to"
+        "correct addresses or service in spec.connection; without a document, correct BAO_ADDR, --address or "
+        "--to"
     )
 
 
@@ -59,8 +60,8 @@ class ServerUntrustedError(LeaderError):
 
     reason = "ServerUntrusted"
     default_hint = (
-        "check spec.connection: caFile or caSecretRef, and serverName; "
-        "without a document BAO_CACERT or --ca-file, and --server-name"
+        "check caFile or caSecretRef, and serverName, in spec.connection; without a document, check "
+        "BAO_CACERT or --ca-file, and --server-name"
     )
     transient = False
 
@@ -87,8 +88,8 @@ class SnapshotCutOffError(SnapshotError):
 
     reason = "SnapshotCutOff"
     default_hint = (
-        "check whether the server restarted, or whether its listener's http_write_timeout or a proxy's limit "
-        "of time or size ends the download"
+        "check whether the server restarted, or whether its listener's http_write_timeout or a proxy's time "
+        "or size limit cut off the download"
     )
 
 
@@ -104,7 +105,7 @@ class SealUnavailableError(SnapshotError):
 
     reason = "SealUnavailable"
     default_hint = (
-        "check that the seal's key service runs, and that the server can connect and log in to it: without "
+        "check that the seal's key service is running, and that the server can reach it and log in: without "
         "it, the server cannot unseal itself after a restart"
     )
 
@@ -124,8 +125,9 @@ class WrongNodeError(SnapshotError):
 
     reason = "BalancerMissesLeader"
     default_hint = (
-        "let the load balancer choose the active node (sys/health answers 200 there), take removed nodes out "
-        "of it, or name each node's own address in spec.connection.addresses or with --address"
+        "configure the load balancer to route to the active node (where sys/health returns 200), take "
+        "removed nodes out of its pool, or list each node's own address in spec.connection.addresses or with "
+        "--address"
     )
 
 
@@ -133,7 +135,7 @@ class LeaderLostError(SnapshotError):
     """The server cannot serve this call now: it stepped down, was sealed, stopped, or is not ready."""
 
     reason = "LeaderLost"
-    default_hint = "check the server's log for an election"
+    default_hint = "check the server's log for a leader election"
 
 
 class ServerFailedError(LeaderLostError):
@@ -141,8 +143,8 @@ class ServerFailedError(LeaderLostError):
 
     reason = "ServerFailed"
     default_hint = (
-        "check the server's log; if no audit device can write, as on a full disk, the server refuses "
-        "every request"
+        "check the server's log; the server refuses all requests if no audit device can write, for example "
+        "on a full disk"
     )
 
 
@@ -155,8 +157,8 @@ class ServerThrottledError(LeaderLostError):
 
     reason = "ServerThrottled"
     default_hint = (
-        "raise the rate limit of the server (sys/quotas/rate-limit), or of a proxy before it, for logins, "
-        "sys/leader and sys/storage/raft/snapshot"
+        "raise the rate limit of the server (sys/quotas/rate-limit), or of a proxy in front of it, for "
+        "logins, sys/leader and sys/storage/raft/snapshot"
     )
 
     def __init__(

@@ -10,14 +10,17 @@ class VerificationError(BaoBackupError):
 
     exit_code = 6
     reason = "VerificationFailed"
-    default_hint = "this says nothing about the backup's bytes: bao-backup verify checks those"
+    default_hint = "this does not show whether the stored data is intact; check that with bao-backup verify"
 
 
 class ArchiveError(VerificationError):
     """The bytes are not one whole, consistent snapshot archive."""
 
     reason = "ArchiveCorrupt"
-    default_hint = "it was not kept; check whether the server restarted, or a proxy cuts connections"
+    default_hint = (
+        "the snapshot was not stored; check whether the server restarted, or whether a proxy closes "
+        "connections"
+    )
     transient = True
 
 
@@ -31,7 +34,9 @@ class StoredDiffersError(VerificationError):
     """The stored object differs from the data that was sent, or from its receipt."""
 
     reason = "StoredDiffers"
-    default_hint = "do not restore from it; find out who else writes to the bucket, and take another backup"
+    default_hint = (
+        "do not restore this backup; find out who else writes to the bucket, and take another backup"
+    )
 
 
 class DecryptedDiffersError(StoredDiffersError):
@@ -51,4 +56,4 @@ class ReceiptVersionError(VerificationError):
     """The receipt has a version that this program does not know. The receipt is not changed."""
 
     reason = "ReceiptTooNew"
-    default_hint = "use the bao-backup that wrote it, or a newer one"
+    default_hint = "use the version of bao-backup that wrote the receipt, or a newer one"

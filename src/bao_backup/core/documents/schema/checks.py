@@ -43,7 +43,7 @@ class TextRule(NamedTuple):
         Raises:
             ConfigurationError: `why` has the expected form.
         """
-        doing = f"read {text[:100]!r}" if self.repeated else "read a text"
+        doing = f"parse {text[:100]!r}" if self.repeated else "parse the value"
         try:
             if self.check is not None:
                 self.check(text)
@@ -80,7 +80,7 @@ def _parse_schedule(text: str) -> object:
 
 def _check_positive(text: str) -> None:
     if parse_duration(text) <= timedelta():
-        raise ConfigurationError(f"read {text[:100]!r}", "expected a duration of more than 0")
+        raise ConfigurationError(f"parse {text[:100]!r}", "expected a duration greater than 0")
 
 
 _NAME = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
@@ -95,17 +95,17 @@ check_object_name = TextRule(
     max_length=253,
 )
 check_bucket = TextRule(
-    expected="expected a bucket's name: letters, digits, ., _ and -", pattern=r"[A-Za-z0-9][A-Za-z0-9._-]*"
+    expected="expected a bucket name: letters, digits, ., _ and -", pattern=r"[A-Za-z0-9][A-Za-z0-9._-]*"
 )
 #: A key of a Secret. It becomes a file name if Secrets are folders.
 check_secret_key = TextRule(
-    expected="expected a key of a Secret: letters, digits, ., _ and -",
+    expected="expected a Secret key: letters, digits, ., _ and -",
     pattern=r"[A-Za-z0-9._-]+",
     excluded=r"^\.\.?$",
 )
 #: The path of an auth mount, as in `vault auth list`.
 check_mount = TextRule(
-    expected='expected a mount such as "jwt" or "team/jwt", without "auth/" before it',
+    expected='expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix',
     pattern=r"[^/ ]+(?:/[^/ ]+)*/?",
     excluded=r"^auth/",
 )
@@ -127,7 +127,7 @@ check_proxy = TextRule(
     repeated=False,
 )
 #: A host name or an address, as in certificates.
-check_host = TextRule(expected='expected a host\'s name, as "bao.example.com"', pattern=_HOST)
+check_host = TextRule(expected='expected a host name, such as "bao.example.com"', pattern=_HOST)
 
 check_schedule = TextRule(
     expected="expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily, @weekly, "

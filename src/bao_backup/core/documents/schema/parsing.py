@@ -27,7 +27,9 @@ P = TypeVar("P", bound=DocumentPart)
 
 #: Fields of the structs that authors do not write.
 _NOT_READ = ("status", "warnings", "ignored")
-_OWN_NAMESPACE = "expected the document's own namespace: runs read no Secret of another, so copy it there"
+_OWN_NAMESPACE = (
+    "expected the document's own namespace: runs cannot read Secrets in other namespaces, so copy the Secret"
+)
 
 #: Reads a value. Reports a problem with it, and then treats the value as absent.
 Read = Callable[["DocumentReader", object, str], object]
@@ -60,7 +62,7 @@ class DocumentReader:
     def part(self, kind: type[P], value: object, path: str) -> P | None:
         """Read an object. Returns None, and reports a problem, if it is wrong."""
         if not isinstance(value, Mapping):
-            self.wrong(path, _with_look_alike("expected an object with fields", value))
+            self.wrong(path, _with_look_alike("expected an object", value))
             return None
         before = len(self._found)
         self._check_names(kind, value, path)
@@ -101,11 +103,11 @@ class DocumentReader:
         known = [field.key for field in _fields_of(kind)]
         for name in value:
             if not isinstance(name, str):
-                self.wrong(path, "expected texts as the names of fields")
+                self.wrong(path, "expected field names to be strings")
             elif name not in known:
                 near = _encryption_fields(kind, name) or get_close_matches(name, known, n=1, cutoff=0.7)
-                hint = f"; did you mean {near[0]}?" if near else f"; there are {', '.join(sorted(known))}"
-                self.wrong(below(path, name), _with_look_alike(f"expected no field of this name{hint}", name))
+                hint = f'Did you mean "{near[0]}"?' if near else f"Valid fields: {', '.join(sorted(known))}"
+                self.wrong(below(path, name), _with_look_alike(f'unknown field "{name[:100]}". {hint}', name))
 
 
 def _encryption_fields(kind: type[DocumentPart], name: str) -> list[str]:
@@ -131,7 +133,7 @@ def read_document(kind: type[P], document: Mapping[str, object], strict_below: I
         DocumentError: the document has problems. The error lists all of them.
     """
     if not isinstance(document, Mapping):
-        raise DocumentError("read a document", [Problem("document", "expected an object with fields")])
+        raise DocumentError("read a document", [Problem("document", "expected an object")])
     reading = DocumentReader(strict_below=strict_below, namespace=_names_of(document)[0])
     read = reading.part(kind, {name: value for name, value in document.items() if name not in _NOT_READ}, "")
     if read is None or reading.problems:
@@ -174,7 +176,7 @@ def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
             name=field.name,
             key=field.encode_name,
             read=_reader(field.type),
-            missing=f"expected {in_words(field.type)}, and it is missing" if field.required else "",
+            missing=f"required field is missing (expected {in_words(field.type)})" if field.required else "",
             default=partial(_default, field),
             decides=_decides(kind, field),
         )
@@ -240,7 +242,7 @@ def _reader(kind: inspect.Type) -> Read:  # noqa: PLR0911 - one for each kind
         case inspect.Metadata(type=inner, extra={"size": True}):
             return partial(_read_size, leaf_of(inner), f"expected {in_words(inner)}")
         case inspect.Metadata(extra={"any_text": True}):
-            return partial(_read_plain, any_text, "expected a text")
+            return partial(_read_plain, any_text, "expected a string")
         case inspect.Metadata(type=inner, extra=extra):
             rule = (extra or {}).get("rule")
             return _reader(inner) if rule is None else partial(_read_checked, _reader(inner), rule)
@@ -301,14 +303,14 @@ def _read_mapping(
         reading.wrong(path, f"expected {words} with at most {most} entries")
         return None
     if not all(isinstance(name, str) for name in value):
-        reading.wrong(path, "expected texts as the names of fields")
+        reading.wrong(path, "expected field names to be strings")
         return {}
     return {name: read(reading, each, below(path, name)) for name, each in value.items()}
 
 
 def _read_size(leaf: Leaf, expected: str, reading: DocumentReader, value: object, path: str) -> object:
     if isinstance(value, str) and not value.isdecimal():
-        expected += ' bytes, or as much in a size like "10MiB" or "10MB"'
+        expected += ' bytes, or a size like "10MiB" or "10MB" in that range'
     return _read_plain(leaf, expected, reading, bytes_of(value), path)
 
 
@@ -323,4 +325,4 @@ def _read_plain(leaf: Leaf, expected: str, reading: DocumentReader, value: objec
 def _with_look_alike(expected: str, value: object) -> str:
     """Add the character that people cannot see, if the value has one."""
     name = name_look_alike(value) if isinstance(value, str) else ""
-    return f"{expected}; it has {name}: type it again" if name else expected
+    return f"{expected} (found {name}: retype it)" if name else expected

@@ -197,7 +197,7 @@ class Rule(NamedTuple):
             return ""
         if isinstance(self.condition, ExactlyOne):
             given = " and ".join(self.condition.given(part)) or "none of them"
-            return f"{self.expected}, and there is {given}"
+            return f"{self.expected}, but found {given}"
         return self.expected
 
 

@@ -108,12 +108,12 @@ def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each ki
         case inspect.BoolType():
             return "true or false"
         case inspect.IntType(ge=None, le=None):
-            return "a whole number"
+            return "an integer"
         case inspect.IntType(ge=least, le=most):
-            return f"a whole number from {least} to {most}"
+            return f"an integer from {least} to {most}"
         case inspect.StrType(min_length=least, max_length=most):
             length = "" if most is None else f" of at most {most} characters"
-            return ("a text" if not least else "a text that is not empty" + "," * bool(length)) + length
+            return ("a string" if not least else "a non-empty string" + "," * bool(length)) + length
         case inspect.EnumType(cls=cls):
             return "one of " + ", ".join(each.value for each in cls)
         case inspect.VarTupleType():
@@ -121,4 +121,4 @@ def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each ki
         case inspect.DateTimeType():
             return "a time like 2026-11-22T02:00:00Z"
         case _:
-            return "an object with fields"
+            return "an object"
