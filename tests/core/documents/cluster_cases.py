@@ -96,9 +96,9 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({"metadata.name": DELETE}, {"metadata.name": "missing"}),
     ({"metadata.name": ""}, {"metadata.name": "non-empty"}),
     ({"metadata.name": "a/b"}, {"metadata.name": "Kubernetes name"}),
-    ({"metadata.name": 5}, {"metadata.name": "text"}),
+    ({"metadata.name": 5}, {"metadata.name": "string"}),
     ({"metadata.namespace": ".."}, {"metadata.namespace": "Kubernetes name"}),
-    ({"metadata.annotations": {"a": 1}}, {"metadata.annotations.a": "text"}),
+    ({"metadata.annotations": {"a": 1}}, {"metadata.annotations.a": "string"}),
     ({"metadata.creationTimestamp": "yesterday"}, {"metadata.creationTimestamp": "2026-11-22"}),
     ({"spec": []}, {"spec": "object"}),
     ({"spec.paused": "true"}, {"spec.paused": "true or false"}),
@@ -139,7 +139,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{T}.s3": {"kmsKeyId": "k", "sse": "AES256"}}, {f"{T}.s3.sse": "kmsKeyId"}),
     ({f"{T}.s3": {"stsEndpoint": "http://sts.example.com"}}, {f"{T}.s3.stsEndpoint": "https"}),
     ({f"{T}.s3": {"stsEndpoint": "sts"}}, {f"{T}.s3.stsEndpoint": "URL"}),
-    ({f"{T}.s3": {"tags": {"team": 1}}}, {f"{T}.s3.tags.team": "text"}),
+    ({f"{T}.s3": {"tags": {"team": 1}}}, {f"{T}.s3.tags.team": "string"}),
     ({f"{T}.s3": {"tags": {str(n): "" for n in range(11)}}}, {f"{T}.s3.tags": "at most 10 entries"}),
     ({f"{T}.s3": {"sse": "SSE-C"}}, {f"{T}.s3.sse": "SSE-C is not supported"}),
     ({f"{T}.s3": {"storageClass": "DEEP_ARCHIVE"}}, {f"{T}.s3.storageClass": "immediate access"}),
@@ -149,7 +149,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({f"{T}.storageClass": "a class"}, {f"{T}.storageClass": "STANDARD_IA"}),
     (
         {f"{T}.storageClass": "STANDARD_IA", f"{T}.s3": {"storageClass": "STANDARD_IA"}},
-        {f"{T}.storageClass": "either storageClass or s3.storageClass"},
+        {f"{T}.storageClass": "either storageClass or its alias s3.storageClass"},
     ),
     ({**AZURE, f"{T}.storageClass": "Archive"}, {f"{T}.storageClass": "immediate access"}),
     ({**AZURE, f"{T}.azure.encryptionScope": "s"}, {f"{T}.azure.encryptionScope": "default"}),
@@ -159,7 +159,9 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({**FILE, f"{T}.objectLock": LOCK}, {f"{T}.objectLock": "snapshots of the volume"}),
     ({**FILE, f"{T}.proxy": "http://proxy"}, {f"{T}.proxy": "with provider file"}),
     ({**GCS, f"{T}.tags": {"a": "b"}}, {f"{T}.tags": "Google's objects have no tags; use metadata"}),
-    ({f"{T}.tags": {"a": "b"}, f"{T}.s3": {"tags": {"a": "b"}}}, {f"{T}.tags": "either tags or s3.tags"}),
+    ({f"{T}.tags": {"a": "b"}, f"{T}.s3": {"tags": {"a": "b"}}}, {f"{T}.tags": (
+"either tags or its alias s3.tags"
+)}),
     ({f"{T}.tags": {str(n): "" for n in range(11)}}, {f"{T}.tags": "at most 10 entries"}),
     ({f"{T}.tags": {"k": "x" * 257}}, {f"{T}.tags.k": "at most 256"}),
     *(({f"{T}.tags": {key: "v"}}, {f"{T}.tags": "expected keys"}) for key in BAD_TAGS),
@@ -179,7 +181,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         {f"{T}.azure.storageAccount": "a non-empty string, of at most 64"},
     ),
     ({f"{T}.pathPrefix": "a/../b"}, {f"{T}.pathPrefix": '".."'}),
-    ({f"{T}.pathPrefix": "a\nb"}, {f"{T}.pathPrefix": "text"}),
+    ({f"{T}.pathPrefix": "a\nb"}, {f"{T}.pathPrefix": "string"}),
     ({f"{T}.credentialsSecretRef": {"name": "Keys"}}, {f"{T}.credentialsSecretRef.name": "Kubernetes name"}),
     ({f"{T}.credentialsSecretRef": "keys"}, {f"{T}.credentialsSecretRef": "object"}),
     *(
@@ -191,7 +193,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ),
     # how long
     ({f"{B}.retention": {"maxAge": "1y"}}, {f"{B}.retention.maxAge": "3d"}),
-    ({f"{B}.retention": {"maxAge": 168}}, {f"{B}.retention.maxAge": "text"}),
+    ({f"{B}.retention": {"maxAge": 168}}, {f"{B}.retention.maxAge": "string"}),
     ({f"{B}.retention": {"maxAge": "0s"}}, {f"{B}.retention.maxAge": "greater than 0"}),
     ({f"{B}.retention": {"maxAge": "-1h"}}, {f"{B}.retention.maxAge": "greater than 0"}),
     ({f"{B}.retention": {}, f"{B}.retentionPolicy": {}}, {f"{B}.retentionPolicy": "either"}),

@@ -66,7 +66,7 @@ SECRET = "s3cr3tV4lue"
         (f"https://{SECRET}.example/b", "must begin with one of"),
         (f"s3:{SECRET}", "must begin with one of"),
         (f"s3:/{SECRET}", "must begin with one of"),
-        ("s3://", "bucket: required field is missing"),
+        ("s3://", "bucket: expected a bucket name"),
         ("s3://b:9000/x", "bucket: expected a bucket name"),
         (f"s3://user:{SECRET}@b/x", "a user name or password"),
         (f"azure://{SECRET}@b", "a user name or password"),

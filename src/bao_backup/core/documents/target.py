@@ -119,7 +119,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     decisive: ClassVar[tuple[str, ...]] = ("provider",)
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule("path", Given("path") | _REMOTE, "expected a folder, which provider file requires"),
-        Rule("bucket", Given("bucket") | ~_REMOTE, "required field is missing (expected a non-empty string)"),
+        Rule("bucket", Given("bucket") | ~_REMOTE, "expected a bucket name, but the field is missing"),
         *_RULES_OF_PROVIDERS,
         only_if("storageClass", ~Given("s3.storageClass"), _TWICE.format("storageClass")),
         only_if("tags", ~Given("s3.tags"), _TWICE.format("tags")),

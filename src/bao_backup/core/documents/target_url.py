@@ -53,7 +53,7 @@ def parse_target_url(text: str) -> Target:
         raise ConfigurationError(DOING, "the URL contains a user name or password", hint=hint)
     provider = _PROVIDERS.get(parts.scheme)
     if provider is None or not text[len(parts.scheme) :].startswith("://"):
-        raise _wrong(f"the URL must begin with one of {', '.join((f'{scheme}://' for scheme in _PROVIDERS))}")
+        raise _wrong(f"the URL must begin with one of {', '.join(f'{scheme}://' for scheme in _PROVIDERS)}")
     if parts.fragment:
         raise _wrong("the URL has a fragment (#); write a # in a prefix as %23")
     path = _unescaped(parts.path)
