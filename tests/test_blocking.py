@@ -38,4 +38,4 @@ def test_receivers_whose_file_hangs_are_kept(tmp_path, monkeypatch):
     after = known.read()
     file.write_text("")  # ends the blocked read
     assert after["ops"] is before["ops"]
-    assert "no answer within" in after[receivers.FILE].why
+    assert "no response within" in after[receivers.FILE].why

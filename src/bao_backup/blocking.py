@@ -81,4 +81,4 @@ class OneAtATime:
             if ended:
                 self._last.raise_its_error()
                 return returned[0]
-        raise TimeoutError(errno.ETIMEDOUT, f"no answer within {seconds:g} s")
+        raise TimeoutError(errno.ETIMEDOUT, f"no response within {seconds:g} s")

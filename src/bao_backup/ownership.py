@@ -48,7 +48,7 @@ def hand_over(created: int, folder: int, where: str | Path) -> None:
             _warned.add(owner.st_dev)
             user = _user(owner.st_uid)
             _LISTENERS[-1](
-                f"new files in {where} cannot be given to the folder's owner ({why_of(error)}), who may be "
+                f"cannot assign new files in {where} to the folder's owner ({why_of(error)}), who may be "
                 f"unable to use them: run bao-backup as {user}, and repair them with {_chown(user, where)}"
             )
 
@@ -231,7 +231,7 @@ def _open_in(folder: int, name: str, flags: int) -> int:
 
 
 def _planted(name: str) -> OSError:
-    return OSError(errno.ELOOP, f"root follows no link of another user, such as {name}")
+    return OSError(errno.ELOOP, f"{name} is another user's symlink, which root does not follow")
 
 
 @contextmanager

@@ -30,7 +30,7 @@ SMALL = MIB
 LIST = 8 * MIB
 #: 10,000 clusters with their status, as kubectl prints them in JSON and PowerShell saves them in UTF-16.
 DOCUMENTS = 256 * MIB
-_GIVE_A_NAME = "give the name of a file and not its content, or for a variable a pipe: <(printenv NAME)"
+_GIVE_A_NAME = "pass the file's name, not its content; to pass a variable, use <(printenv NAME)"
 _DOTTED_KEY = re.compile(rf"""(?:\.[ \t]*+(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+){{{DEEPEST}}}""")
 
 
@@ -39,7 +39,7 @@ def read_bytes(
     doing: str,
     *,
     limit: int = SMALL,
-    hint: str | None = "name a file that you may read",
+    hint: str | None = "check the path, and that you can read the file",
     kind: type[BaoBackupError] = ConfigurationError,
 ) -> bytes:
     """The bytes of a file or a pipe. Raises `kind`, with the system's error as its cause.
@@ -56,7 +56,7 @@ def read_bytes(
     except OSError as error:
         raise unreadable(file, doing, error, hint=hint, kind=kind) from error
     if content is None or len(content) > limit:
-        why = f"it is larger than the limit of {limit // MIB} MiB"
+        why = f"the file is larger than the limit of {limit // MIB} MiB"
         raise kind(doing, why, hint="check that it is the right file")
     return content
 
@@ -66,7 +66,7 @@ def read_text(
     doing: str,
     *,
     limit: int = SMALL,
-    hint: str | None = "name a file that you may read",
+    hint: str | None = "check the path, and that you can read the file",
     kind: type[BaoBackupError] = ConfigurationError,
     strict: bool = False,
 ) -> str:
@@ -76,7 +76,7 @@ def read_text(
         return decode_text(content, "strict" if strict else "replace")
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
-    raise kind(doing, f"it is not UTF-8 text (line {line})", hint="save it as UTF-8")
+    raise kind(doing, f"it is not UTF-8 text (line {line})", hint="save the file as UTF-8")
 
 
 def unreadable(
@@ -99,7 +99,7 @@ def unreadable(
             doing = doing[: named[-1].start()] + shown + doing[named[-1].end() :]
         hint = f"{_GIVE_A_NAME}; {hint}" if hint else _GIVE_A_NAME
     elif str(file) == "-":  # as age and many other programs name it
-        hint = "for the standard input, name /dev/stdin"
+        hint = "to read standard input, pass /dev/stdin"
     return kind(doing, (error.strerror or "unreadable").lower(), hint=hint)
 
 
@@ -110,7 +110,7 @@ def _read_file(file: Path | str | None, limit: int) -> bytes | None:
     try:
         status = os.stat(file)
     except ValueError:  # a null character, or half of a surrogate pair
-        raise OSError(errno.EINVAL, "it is not a valid name of a file") from None
+        raise OSError(errno.EINVAL, "invalid file name") from None
     if not stat.S_ISREG(status.st_mode):
         return read_pipe(Path(file), status, lambda stream: _read(stream, limit))
     with Path(file).open("rb") as stream:

@@ -114,7 +114,7 @@ def run_keys_of(settings: RunSettings, now: datetime) -> tuple[SigningKey | None
         raise ConfigurationError(
             f"sign with {settings.signing_key}",
             f"the key {signing_key.key_id} {why}, so the backup would not count",
-            hint="name its public key there, valid from now on, or sign with a trusted key",
+            hint="add its public key to trustedKeys, valid from now on, or sign with a trusted key",
         )
     return signing_key, trusted
 

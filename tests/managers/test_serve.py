@@ -131,7 +131,7 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
         refused = ask(site, "trigger", "--wait", "bao")
         assert refused.returncode in {2, 4}
         assert "TokenUnknown" in refused.stderr
-        assert len([line for line in refused.stderr.splitlines() if " waits: " not in line]) == 2
+        assert len([line for line in refused.stderr.splitlines() if " is waiting: " not in line]) == 2
         site.stop_the_schedule()
         server.cluster.seal(server.node)
         site.ask()
@@ -139,7 +139,7 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
         late = ask(site, "trigger", "--wait", "--timeout", "1", "bao")
         assert late.returncode == 7
         _, told, error = late.stderr.splitlines()
-        assert (" waits: " in told, "sealed" in told, "sealed" in error) == (True, True, True)
+        assert (" is waiting: " in told, "sealed" in told, "sealed" in error) == (True, True, True)
 
 
 def test_trigger_without_a_manager(site: Site) -> None:
@@ -149,9 +149,9 @@ def test_trigger_without_a_manager(site: Site) -> None:
     site.configure(site.document())
     with serving(site):
         unknown = ask(site, "trigger", "other")
-        assert (unknown.returncode, "the manager knows default/bao" in unknown.stderr) == (1, True)
+        assert (unknown.returncode, "choose one of default/bao" in unknown.stderr) == (1, True)
     alone = ask(site, "trigger", "bao")
-    assert (alone.returncode, "no manager runs" in alone.stderr) == (1, True)
+    assert (alone.returncode, "no manager is running" in alone.stderr) == (1, True)
     row = site.row()
     assert row is not None
 
@@ -178,7 +178,7 @@ def test_status(site: Site) -> None:
         assert told["clusters"][0]["status"]["backup"]["conditions"][0]["type"] == "Suspended"
     after = ask(site, "status")
     assert after.returncode == 0
-    assert "no manager runs" in after.stderr
+    assert "no manager is running" in after.stderr
 
 
 def test_a_folder_that_loses_its_documents(site: Site) -> None:

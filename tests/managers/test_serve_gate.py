@@ -28,7 +28,7 @@ def test_a_gate_that_has_ended_leaves_no_backup(site, server):
         assert site.until_settled().last_failure_reason == "Interrupted"
         server.cluster.seal(server.node)
         late = ask(site, "trigger", "--timeout", "1", *GATE)
-        assert (late.returncode, "the request ends with this command" in late.stderr) == (7, True)
+        assert (late.returncode, "the request was cancelled" in late.stderr) == (7, True)
         site.until("the request's end", lambda: site.status().waiting is None)
         kill_gate_at(site, "sealed")
         site.until_event("BackupRequestEnded")

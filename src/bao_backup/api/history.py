@@ -35,7 +35,9 @@ def find_changes(
 ) -> History:
     """The history of a path in the backups between two times."""
     if any(time is not None and time.tzinfo is None for time in times):
-        raise ConfigurationError("select backups", "a time has no time zone", hint="add tzinfo=datetime.UTC")
+        raise ConfigurationError(
+            "select backups", "a datetime has no time zone", hint="add tzinfo=datetime.UTC"
+        )
     with operation(progress) as context:
         found = find_history(
             selected,

@@ -68,5 +68,5 @@ def operation(progress: OnProgress | None, seconds: float | None = None) -> Iter
             raise error from reporter.failure
         raise
     except BaseException:
-        cancellation.cancel("the caller ended it")
+        cancellation.cancel("cancelled by the caller")
         raise

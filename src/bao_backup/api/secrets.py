@@ -154,7 +154,7 @@ class OpenBackup:
             self._finish(other, new.gaps)
             below = path.lstrip("/")
             if below and not (compared or has_path(old, below) or has_path(new, below)):
-                raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
+                raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
             structure = [
                 SecretDifference(change.change.value, str(change.location), change.subject.value, change.note)
                 for change in compare_structure(old, new, below)

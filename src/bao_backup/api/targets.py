@@ -51,9 +51,10 @@ class ClusterTargets:
     ) -> None:
         doing, prefix = "open the secondary targets", primary.location.prefix
         if PRIMARY in secondaries:
-            raise ConfigurationError(doing, f"{PRIMARY} is the name of the first target", hint="use another")
+            why = f"the name {PRIMARY} is reserved for the first target"
+            raise ConfigurationError(doing, why, hint="choose another name")
         if isinstance(fallbacks, str) or not set(fallbacks) <= secondaries.keys():
-            hint = "give a list of names that secondary_targets has"
+            hint = "pass a list of names from secondary_targets"
             raise ConfigurationError(doing, "fallbacks names an unknown target", hint=hint)
         for name, place in secondaries.items():
             if place.location.prefix != prefix:

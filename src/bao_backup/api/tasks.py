@@ -30,7 +30,9 @@ from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 def scrub(selected: SelectedBackups, policy: ScrubPolicy, progress: OnProgress | None) -> ScrubOutcome:
     """Scrub. If a backup failed, raise its error after the others were read."""
     if not 1 <= policy.every_days <= 3650 or policy.max_bytes < 0:
-        raise ConfigurationError("scrub", "expected every_days from 1 to 3650, and max_bytes of 0 or more")
+        raise ConfigurationError(
+            "scrub the backups", "every_days must be from 1 to 3650, and max_bytes at least 0"
+        )
     with operation(progress) as context:
         outcome = SCRUB.run(ScrubOrder(selected, policy), context)
     _raise_first_failure("scrub", (*outcome.backups, *outcome.damaged))
@@ -87,8 +89,10 @@ def prune(
 def _prune_order(selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str) -> PruneOrder:
     for rules in filter(None, (policy, policy.pre_upgrade)):
         if wrong := _wrong_rules(rules):
-            hint = "give counts of 0 or more, durations of more than 0, and a time zone such as Europe/Berlin"
-            raise ConfigurationError("read the retention policy", f"wrong: {', '.join(wrong)}", hint=hint)
+            hint = "use counts of 0 or more, positive durations, and a time zone such as Europe/Berlin"
+            raise ConfigurationError(
+                "read the retention policy", f"invalid fields: {', '.join(wrong)}", hint=hint
+            )
     return PruneOrder(selected, policy, cluster_id)
 
 
@@ -106,6 +110,6 @@ def _wrong_rules(rules: ClassPolicy) -> list[str]:
 def _raise_first_failure(doing: str, verdicts: Iterable[VerifiedBackup]) -> None:
     failed = [each for each in verdicts if each.verdict is VerifyVerdict.FAILED]
     if failed:
-        why = f"{count_in_words(len(failed), 'backup')} failed, the first: {failed[0].message}"
+        why = f"{count_in_words(len(failed), 'backup')} failed; first error: {failed[0].message}"
         details = "\n".join(f"{each.key}: {each.message}" for each in failed)
         raise error_type_of(failed[0].reason)(doing, why, hint="", details=details)

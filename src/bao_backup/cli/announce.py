@@ -59,7 +59,7 @@ def announced(name: str) -> Callable[[Command], Command]:
     """Decorate a command, below its options. It takes `source` and `quiet`, and announces or raises."""
 
     def decorate(command: Command) -> Command:
-        @click.option("--silent", is_flag=True, help="After a success, print only warnings: for cron.")
+        @click.option("--silent", is_flag=True, help="On success, print only warnings. Useful for cron.")
         @functools.wraps(command)
         @collecting_warnings()
         def telling(*arguments: Any, notify: NotifyOptions, silent: bool, **options: Any) -> Any:

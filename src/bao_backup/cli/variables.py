@@ -17,7 +17,7 @@ PREFIX = "BAO_BACKUP_"
 #: The recipients of every target that a URL names.
 ENCRYPT_TO = f"{PREFIX}ENCRYPT_TO"
 IGNORED_BESIDE_DOCUMENT = (
-    f"{ENCRYPT_TO} has no effect on the targets of a document: only their encryption.recipients count"
+    f"{ENCRYPT_TO} has no effect on the targets of a document: set encryption.recipients there instead"
 )
 #: The variables that belong to no single command. A test compares them with the source.
 SHARED = frozenset(
@@ -71,7 +71,7 @@ def _describe_ignored(
     for variable, value in sorted(environment.items()):
         if variable in own or variable in SHARED:
             if encrypts and variable.endswith("_ENCRYPT_TO") and not value:
-                yield f"{variable} is empty, and so it encrypts nothing; set it to a public key, or unset it"
+                yield f"{variable} is empty, so nothing is encrypted; set it to a public key, or unset it"
             continue
         if variable.startswith(others) and not variable.startswith(_prefix_of(name)):
             continue

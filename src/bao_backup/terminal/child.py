@@ -94,7 +94,7 @@ def _start(
             preexec_fn=end_with_parent,  # noqa: PLW1509 - it takes no lock
         )
     except OSError as error:
-        why = (error.strerror or "it cannot be started").lower()
+        why = (error.strerror or "the program did not start").lower()
         raise ConfigurationError(f"run {command[0]}", why, hint="correct the command after --") from error
 
 

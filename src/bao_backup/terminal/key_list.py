@@ -77,5 +77,5 @@ class KeyList:
 
 def _failed(error: OSError) -> InternalError:
     why = (error.strerror or "failed").lower()
-    hint = "set TMPDIR to a folder with enough space, or leave out --keys"
-    return InternalError("keep the snapshot's keys in a temporary file", why, hint=hint)
+    hint = "set TMPDIR to a folder with enough space, or omit --keys"
+    return InternalError("write the snapshot's keys to a temporary file", why, hint=hint)

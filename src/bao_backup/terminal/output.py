@@ -52,17 +52,17 @@ output_option = click.option(
     type=click.Choice(["table", "json"]),
     default="table",
     show_default=True,
-    help="A table for people, or JSON for machines.",
+    help="Output format.",
 )
 
-quiet_option = click.option("--quiet", "-q", is_flag=True, help="Print no progress and no summary.")
+quiet_option = click.option("--quiet", "-q", is_flag=True, help="Do not print progress or a summary.")
 
 #: For commands that a manager starts: it reads the file when the command has ended.
 result_option = click.option(
     "--result",
     type=click.Path(path_type=Path, dir_okay=False),
     envvar="BACKUP_RESULT_PATH",
-    help="Write the result into this file as JSON. In a Job: /dev/termination-log.",
+    help="Write the result to this file as JSON. Jobs use /dev/termination-log.",
 )
 
 
@@ -79,7 +79,7 @@ def write_out(text: str | bytes) -> None:
     except OSError as error:
         discard_output()
         why = (error.strerror or "failed").lower()
-        hint = "check where the output goes; the command's work itself is complete"
+        hint = "check where the output is redirected; the command itself has finished its work"
         raise InternalError("write to standard output", why, hint=hint) from error
 
 

@@ -13,7 +13,7 @@ KEYS = ("--unseal-keys", "keys")
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        ([GENUINE, *KEYS, "--", "no-such-program"], "run no-such-program: there is no such program"),
+        ([GENUINE, *KEYS, "--", "no-such-program"], "run no-such-program: command not found"),
         ([GENUINE, "--unseal-keys", "keys.txt", "bao", "status"], "unexpected extra arguments (bao status)"),
         ([GENUINE, "--", "true"], "one of --unseal-keys, --static-key, --transit and --kms is needed"),
         ([*KEYS, "--", "true", "--help", "-v"], "find the snapshot latest: the file does not exist"),
@@ -33,7 +33,7 @@ def test_piped_keys_and_no_terminal():
         words, input=FACTS["unseal_key"], capture_output=True, text=True, start_new_session=True, check=False
     )
     assert done.returncode == 1
-    assert "there is no terminal; name a command after --" in done.stderr
+    assert "there is no terminal; add a command after --" in done.stderr
 
 
 @pytest.mark.parametrize(

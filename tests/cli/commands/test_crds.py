@@ -33,5 +33,5 @@ def test_a_folder_that_cannot_be_is_told(command: Command, tmp_path: Path) -> No
     (tmp_path / "file").write_text("")
     answer = command("crds", "--output-folder", str(tmp_path / "file" / "below"), config=None)
     assert answer.code == 1
-    assert answer.err.startswith(f"bao-backup: InvalidConfiguration: cannot write the CRDs into {tmp_path}")
+    assert answer.err.startswith(f"bao-backup: InvalidConfiguration: cannot write the CRDs to {tmp_path}")
     assert answer.err.count("\n") == 1

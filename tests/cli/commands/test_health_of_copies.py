@@ -213,7 +213,7 @@ def test_the_document_says_how_old_a_backup_may_be(site, world, command):
     assert command("health").code == 2
     world.configure(world.document(objectives={"maxAge": "2d"}))
     assert command("health").code == 0
-    assert "--config asks no manager" in command("health", "--kubernetes").out
+    assert "--config checks the targets, so it cannot be combined" in command("health", "--kubernetes").out
 
 
 @pytest.mark.parametrize("as_folder", [False, True])

@@ -31,10 +31,10 @@ TOKEN = Path("secrets", "openbao-token", "token")
 OBJECTS = ("other/1", "team-a/1", "team-a/2")
 LAST_ANSWERS = [
     ("Schedule", "@daily"),
-    ("many days", "3"),
-    ("many weeks", "0"),
-    ("many months", ""),
-    ("Who is told", ""),
+    ("daily backups", "3"),
+    ("weekly backups", "0"),
+    ("monthly backups", ""),
+    ("URL to notify", ""),
 ]
 
 
@@ -51,7 +51,7 @@ def test_the_first_backup(command: Command, world: World, shell: DevelopmentServ
     target = f"file://{world.target}"
     answer = command("init", "--file", FILE, "--target", target, "--non-interactive", config=None)
     assert (answer.code, answer.out) == (0, f"{FILE}\n")
-    assert f"{shell.address} leads" in answer.err
+    assert f"the leader is {shell.address}" in answer.err
     assert "next backups: " in answer.err
     assert 'path "sys/storage/raft/snapshot" {' in answer.err
     text = (world.folder / FILE).read_text()
@@ -120,8 +120,8 @@ def test_every_cloud(command: Command, world: World, store: HttpServer, place: s
     url = f"{place}/team-a?endpoint={store.url}{options}"
     answer = command("init", "--file", FILE, "--target", url, "--non-interactive", config=None)
     assert (answer.code, answer.out) == (0, f"{FILE}\n"), answer.err
-    assert "backups/team-a answers, 2 objects there" in answer.err
-    assert "the store's keys stay in the environment" in answer.err
+    assert "backups/team-a is reachable, and has 2 objects" in answer.err
+    assert "the store's credentials were not saved" in answer.err
     document = yaml.safe_load((world.folder / FILE).read_text())
     spec = parse_cluster(document, strict=True).spec
     assert spec.backup is not None
@@ -168,7 +168,7 @@ def test_the_copied_token_is_announced(command: Command, world: World, shell: De
     target = f"file://{world.target}"
     file = Path("new", FILE)
     answer = command("init", "--file", str(file), "--target", target, "--non-interactive", config=None)
-    assert f"the token is now in new/{TOKEN}: replace it by a least-privilege login" in answer.err
+    assert f"saved the token in new/{TOKEN}; replace it with a least-privilege login" in answer.err
     assert (world.folder / "new" / TOKEN).read_text() == f"{shell.cluster.root_token}\n"
     for folder in ("secrets", "secrets/openbao-token"):
         assert (world.folder / "new" / folder).stat().st_mode & 0o777 == 0o700
@@ -207,7 +207,7 @@ def test_another_token_is_not_overwritten(command: Command, world: World) -> Non
     (world.folder / TOKEN).write_text("least rights")
     answer = command("init", "--file", "three.yaml", *options, config=None)
     assert answer.code == 1
-    assert f"write {TOKEN}: it exists, and holds something else" in answer.complaint
+    assert f"write {TOKEN}: the file already exists with different content" in answer.complaint
     assert (world.folder / TOKEN).read_text() == "least rights"
 
 
@@ -238,7 +238,7 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
             break
     os.close(ours)
     assert process.wait(60) == 0, shown.decode()
-    for reason in (b"NoLeader", b"the answer is empty", b"BucketNotFound: "):
+    for reason in (b"NoLeader", b"enter an answer", b"(BucketNotFound)"):
         assert shown.count(reason) == 1, shown.decode()
     assert not re.search(rb"\[(http://127.0.0.1:1|file:///nowhere)\]", shown), "a refused answer is offered"
     assert "schedule: '@daily'" in (world.folder / FILE).read_text()
@@ -302,7 +302,7 @@ def test_no_retention_at_all(command: Command, world: World) -> None:
     """With 0 for each period, the document has no policy."""
     keep = [f"--keep-{rule}=0" for rule in ("daily", "weekly", "monthly")]
     answer = command("init", "--file", FILE, "--target", f"file://{world.target}", *keep, config=None)
-    assert "runs keep all backups" in answer.err
+    assert "keeping all backups" in answer.err
     assert "retention" not in yaml.safe_load((world.folder / FILE).read_text())["spec"]["backup"]
 
 
@@ -316,9 +316,9 @@ def test_the_receiver_is_tried_and_kept_as_a_secret(command, world):
     assert len(hook.accepted) == 2
     assert SECRET not in made.err + (world.folder / FILE).read_text()
     checked = command("check", config=Path(FILE)).err
-    assert ("nobody is told" in checked, "default (webhook)" in checked) == (False, True)
+    assert ("nobody is notified" in checked, "default (webhook)" in checked) == (False, True)
     (world.folder / "secrets" / "bao-backup-notify" / "default").unlink()
-    assert "warning: nobody is told" in command("check", config=Path(FILE)).err
+    assert "warning: nobody is notified" in command("check", config=Path(FILE)).err
 
 
 def test_a_person_chooses_login_and_retention(

@@ -127,5 +127,5 @@ def test_no_room_for_the_keys_is_told() -> None:
         )
     )
     assert answer.code == 8
-    assert "keep the snapshot's keys in a temporary file: " in answer.complaint
+    assert "write the snapshot's keys to a temporary file: " in answer.complaint
     assert "TMPDIR" in answer.complaint

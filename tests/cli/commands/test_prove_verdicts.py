@@ -158,7 +158,6 @@ def test_every_key_is_checked(command: Command, keys: tuple[str, str], tmp_path:
     assert [(each["right"], each["wrong"]) for each in answer.json["keys"]] == [([2, 4, 6], [1, 3, 5])]
     assert answer.err == "warning: for c, keys 1, 3 and 5 are wrong; the other keys open it\n"
     assert (
-        "it opens, but not with 3 of the given keys"
-        in command("prove", "c", *first, *second, config=None).out
+        "opened, but not with 3 of the given keys" in command("prove", "c", *first, *second, config=None).out
     )
     assert "share 3 is not 32 or 33 bytes" in command("prove", "c", *first, config=None).complaint

@@ -134,10 +134,10 @@ def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [
-        (("diff", "secert"), 1, "no secret was found there in either backup"),
-        (("diff", "secret/ap"), 1, "no secret was found there in either backup"),
+        (("diff", "secert"), 1, "neither backup has a secret at this path"),
+        (("diff", "secret/ap"), 1, "neither backup has a secret at this path"),
         (("diff", "/secret/app/"), 0, ""),
-        (("list", "secret/ap"), 0, "warning: nothing was found below secret/ap"),
+        (("list", "secret/ap"), 0, "warning: nothing was found under secret/ap"),
         (("list", "--namespace", "taem"), 1, "there is no namespace taem/"),
         (("get", "secret/data/app/7"), 1, "as for kv get: secret/app/7"),
     ],

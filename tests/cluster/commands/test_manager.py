@@ -116,10 +116,10 @@ def test_a_request_that_may_not_start_yet(site: Site) -> None:
         answer = trigger(site, "--wait", "--timeout", "2")
     assert (answer.code, answer.out) == (7, "")
     assert (
-        "not done after 2 s; OperationLocked: somebody holds the operation lock for Upgrade"
+        "timed out after 2 s; OperationLocked: somebody holds the operation lock for Upgrade"
         in answer.complaint
     )
-    assert answer.err.count(" waits: OperationLocked: somebody holds") == 1
+    assert answer.err.count(" is waiting: OperationLocked: somebody holds") == 1
     assert site.jobs() == []
 
 
@@ -139,10 +139,10 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
         )
 
     with site.managed(), start("killed") as killed, start("running") as running:
-        assert any(" waits: OperationLocked" in line for line in killed.stderr)
+        assert any(" is waiting: OperationLocked" in line for line in killed.stderr)
         killed.kill()
         late = trigger(site, *gate, "--timeout", "2", name="late")
-        assert (late.code, "the request ends with this command" in late.complaint) == (7, True)
+        assert (late.code, "the request was cancelled" in late.complaint) == (7, True)
         assert TRIGGER not in site.cluster("late")["metadata"]["annotations"]
         for name in ("late", "killed"):
             site.set_status({"operationLock": None}, name)

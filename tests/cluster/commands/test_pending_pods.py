@@ -33,7 +33,7 @@ def test_a_limit_range_is_named_until_it_is_deleted(site):
         ) as trigger,
     ):
         try:
-            assert any(" waits: PodRefused: " in line and WHY in line for line in trigger.stderr)
+            assert any(" is waiting: PodRefused: " in line and WHY in line for line in trigger.stderr)
             for name in ("backed-up", "checked", "restored"):
                 (event,) = site.until_told("PodCannotStart", name)
                 assert WHY in event

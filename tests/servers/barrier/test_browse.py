@@ -73,7 +73,7 @@ def test_a_shell(lived_in, production, tmp_path):
             person.expect(f"Unseal key {number} of 3")
             person.type(f"{key}\n")
         greeting = person.expect(PROMPT)
-        assert "not in this server: 2 audit devices" in greeting
+        assert "not loaded into this server: 2 audit devices" in greeting
         assert ("the sealed namespace tenant/" in greeting) == server.is_openbao
         person.type("cat ~/.vault-token -\n")
         person.expect("mine")

@@ -31,9 +31,9 @@ def test_the_secret_gets_its_own_name_in_every_engine(
         return main([*what, *server, "--yes", "--quiet", "--output", "json"])
 
     openbao.ask("DELETE", "lost/data/app")
-    for preview in ("version 1, which is deleted", "version 2, which stays"):
+    for preview in ("version 1, which is deleted", "version 2, which will be kept"):
         assert restore() == 0
-        assert f"at the server: {preview}" in capfd.readouterr().err
+        assert f"on the server: {preview}" in capfd.readouterr().err
 
     openbao.ask("DELETE", "sys/mounts/lost")
     openbao.ask("PUT", "sys/mounts/lost", {"type": "kv"})

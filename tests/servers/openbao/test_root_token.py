@@ -136,5 +136,5 @@ def test_an_interrupted_command_leaves_no_attempt_open(cluster: RaftCluster) -> 
                 shown += data.decode()
         assert process.wait(60) == InterruptedRunError.exit_code
     os.close(ours)
-    assert "no token was made; run it again" in shown
+    assert "no token was generated; run the command again" in shown
     assert attempt(cluster)["started"] is False

@@ -59,7 +59,7 @@ def test_a_folder_comes_back_and_newer_work_stays(accident: Accident) -> None:
     done = accident.restore("two/app", "-r")
     assert (done.code, done.out.splitlines()[-1]) == (
         0,
-        "9 restored; 2 changed at the server and not overwritten",
+        "9 restored; 2 changed on the server and not overwritten",
     )
     assert "two/app itself is not in the folder" in done.err
     assert "1 other version not restored: see secrets get --version" in done.out

@@ -127,7 +127,7 @@ def test_nothing_is_lost_unless_the_plan_names_it(accident: Accident, seed: int)
             elif name in alive and not secret.brief:
                 assert accident.read(f"two/data/{name}")["data"] == {"v": backup[name]}, step
             if LOSS.search(step["note"]):
-                assert "writes that destroy something" in done.err
+                assert "writes that destroy data" in done.err
                 seen.add("loss")
 
     restore_folder()
@@ -135,7 +135,7 @@ def test_nothing_is_lost_unless_the_plan_names_it(accident: Accident, seed: int)
         before, current = versions(accident, secret), len(secret.values)
         done = accident.restore(f"two/{secret.name}")
         assert check(accident, secret, before, done.err, backup[secret.name]), done.err
-        assert "stays as an older version" not in done.err or versions(accident, secret).get(current)
+        assert "will be kept as an older version" not in done.err or versions(accident, secret).get(current)
     restore_folder("--overwrite")
     assert seen == {"newer", "newer and deleted", "loss"}, "this seed shows too little"
     for secret in secrets:

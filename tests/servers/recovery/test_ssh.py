@@ -127,7 +127,7 @@ def test_a_recreated_ca_does_not_sign_unnoticed(site):
     for arguments in (("hosts/", "-r"), ("hosts/", "-r"), ("hosts/issuer/default",)):
         done = site.restore(*arguments)
         assert (done.code, "another CA is the default" in done.out) == (0, True), done.err
-        assert done.out.endswith("1 changed at the server and not overwritten\n")
+        assert done.out.endswith("1 changed on the server and not overwritten\n")
     assert signer(site, "staff") != old
 
     assert site.restore("hosts/config/issuers").code == 0

@@ -51,12 +51,14 @@ Examples:
   bao-backup check --config clusters.yaml --cluster vault --output json
   bao-backup check --target "s3://backups/team-a?region=eu-central-1"
   bao-backup check --kubernetes
-With --target, the server is BAO_ADDR (or VAULT_ADDR), if there is one.
-Without --config and --target, the variables of a Kubernetes Job configure it.
-With --kubernetes, it only reads: CRDs, foreign admission policies, whether a
-manager runs and has its Role, and what is wrong or ignored in each document.
-It tests no server and no store.
-The exit code is that of the first failed line, or 0.
+With --target, the server is BAO_ADDR (or VAULT_ADDR), if set. In a Kubernetes
+Job, the settings come from the environment.
+
+With --kubernetes, the check is read-only, and contacts neither server nor
+store. It looks at the CRDs, third-party admission policies, the operator and
+its Role, and the invalid or ignored fields of each document.
+
+The exit code is that of the first failed check, or 0.
 """
 
 
@@ -91,7 +93,7 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
     "--wait",
     type=Seconds(min=0, max=DEADLINE),
     default=0.0,
-    help="How long to wait for a leader: a duration, such as 30s or 2m.",
+    help="How long to wait for a leader, e.g. 30s or 2m. Default: do not wait.",
 )
 @result_option
 @quiet_option
@@ -109,14 +111,16 @@ def check_command(
     quiet: bool,
     notify: NotifyOptions,
 ) -> int:
-    """Test whether backups of a cluster will work from here: server, login, store, permissions and clocks.
+    """Test that backups will work from this machine: server, login, store, permissions and clocks.
 
-    The check starts a snapshot and discards it. It writes two small objects beside the backups, and deletes
-    them again. With --identity, it tries each identity, and names the recipients that none belongs to.
+    The check starts a snapshot and discards it. It writes two small objects next to the backups, and deletes
+    them again. With --identity, it also tests each identity, and lists the recipients that have no matching
+    identity.
     """
     if manager is not None and _means_kubernetes(source):
         if source.target_name:
-            why, hint = "this check asks no target", "leave it out; checkOnCreate checks each target"
+            why = "--kubernetes does not contact any target"
+            hint = "omit --target-name; to have the operator check each target, set checkOnCreate"
             raise ConfigurationError("use --target-name with --kubernetes", why, hint=hint)
         found: CheckReport = load("bao_backup.cli.commands.manager.check_kubernetes").check(
             manager, source.cluster
@@ -156,7 +160,7 @@ def _means_kubernetes(source: ClusterSelection) -> bool:
         return source.config is None and source.target is None and VARIABLE not in os.environ
     if others := sorted(typed & _OF_THIS_MACHINE):
         why = f"--{others[0]} belongs to a check of server and store, and --kubernetes only reads documents"
-        raise ConfigurationError("check", why, hint="leave one of them out")
+        raise ConfigurationError("run the check", why, hint="omit one of the two options")
     return True
 
 
@@ -195,10 +199,10 @@ def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: 
     if quiet:
         return
     if kinds:
-        print_message(f"receivers of notifications: {', '.join(kinds)}")
+        print_message(f"notifications go to: {', '.join(kinds)}")
     else:
         print_message(
-            "warning: nobody is told when backups fail; see --notify in docs/how-to/notifications.md"
+            "warning: nobody is notified when backups fail; pass --notify or --notify-file to set a receiver"
         )
 
 

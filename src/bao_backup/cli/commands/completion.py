@@ -18,7 +18,7 @@ Examples:
 @click.command("completion", epilog=EPILOG)
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def completion_command(*, shell: str) -> None:
-    """Print the completion script for SHELL."""
+    """Print the completion script for bash, zsh or fish."""
     from bao_backup.cli.program import COMPLETE, NAME, program
 
     kind = get_completion_class(shell)

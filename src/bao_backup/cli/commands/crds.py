@@ -22,13 +22,13 @@ Examples:
 @click.option(
     "--output-folder",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Write one file for each CRD into this folder, instead of printing them.",
+    help="Write each CRD to a file in this folder, instead of printing it.",
 )
 @verbose_option
 def crds_command(*, output_folder: Path | None) -> None:
-    """Print the CRDs OpenBaoCluster and OpenBaoRestore as YAML.
+    """Print the OpenBaoCluster and OpenBaoRestore CRDs as YAML.
 
-    You do not need them if the CRDs of the OpenBao operator are installed.
+    You do not need them if the OpenBao operator's CRDs are installed.
     """
     texts = {f"{plural}.yaml": to_yaml(crd) for plural, crd in crds().items()}
     if output_folder is None:
@@ -41,4 +41,4 @@ def crds_command(*, output_folder: Path | None) -> None:
     except OSError as error:
         why = (error.strerror or "failed").lower()
         hint = "choose a writable folder"
-        raise ConfigurationError(f"write the CRDs into {output_folder}", why, hint=hint) from error
+        raise ConfigurationError(f"write the CRDs to {output_folder}", why, hint=hint) from error

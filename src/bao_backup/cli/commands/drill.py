@@ -32,8 +32,8 @@ Examples:
     --canary secret/app/db
   bao-backup drill ./vault.snap --unseal-keys keys.txt \\
     --server-binary ./bao
-The server needs Linux, and permission to create network namespaces. The exit
-code is 0 if the drill passed, and 1 if it could not judge the backup.
+The drill needs Linux, and permission to create network namespaces. The exit
+code is 0 if the drill passed, and 1 if it was inconclusive.
 """
 
 
@@ -41,8 +41,8 @@ code is 0 if the drill passed, and 1 if it could not judge the backup.
 @selection_options
 @identity_option
 @drill_options
-@click.argument("what", metavar="[FILE|KEY]", default="latest")
-@click.option("--timeout", metavar="DURATION", help="How long the drill may take. Default: no limit.")
+@click.argument("what", metavar="[FILE|BACKUP]", default="latest")
+@click.option("--timeout", metavar="DURATION", help="Time limit for the drill. Default: no limit.")
 @result_option
 @output_option
 @quiet_option
@@ -57,13 +57,14 @@ def drill_command(
     output: str,
     quiet: bool,
 ) -> None:
-    """Restore a backup into a network-isolated server, and prove that the server serves the data.
+    """Restore a backup into a network-isolated server, and check that the server serves the data.
 
-    FILE|KEY is a file on this machine, or a backup's key in the store. It may also be "latest" (the default),
-    "oldest" or "random". Without keys, the drill proves that a server loads the backup. With keys, it unseals
-    the server, compares all records, and asks each mount. Nothing is left afterwards.
+    FILE|BACKUP is a local file or a stored backup. It can also be "latest" (the default), "oldest" or
+    "random". Without unseal keys, the drill only checks that a server loads the backup. With them, it also
+    unseals the server, compares all records, and queries each mount. The server and its data are removed
+    afterwards.
 
-    Server, keys and canaries are by default those of the document's `restoreTest`.
+    The server binary, keys and canaries default to those in the document's `restoreTest`.
     """
     with reporter_for(quiet=quiet) as reporter:
         done, ended = run_task(
@@ -89,7 +90,7 @@ def _print(result: DrillResult) -> None:
             ("level", result.level),
             ("server", f"{result.product} {result.server_version}"),
             ("records", _records_in_words(result)),
-            ("mounts", f"{result.mounts_answered} of {result.mounts} answer" if result.mounts else ""),
+            ("mounts", f"{result.mounts_answered} of {result.mounts} responded" if result.mounts else ""),
             ("canaries", ", ".join(result.canaries)),
             *(("not checked", each) for each in result.not_checked),
             *((f"{step.seconds:.1f} s", step.name) for step in result.steps),

@@ -17,14 +17,14 @@ Examples:
   bao-backup key generate ./backup-key
   kubectl create secret generic backup-signing \\
     --from-file=signing.key=backup-key.key
-Runs need the private key. To list, restore or audit, only the public key is
-needed.
+Taking backups needs the private key. Listing, restoring and auditing need only
+the public key.
 """
 
 
 @click.group("key", epilog=EPILOG)
 def key_command() -> None:
-    """Create a key that signs backups."""
+    """Generate a key that signs backups."""
 
 
 @key_command.command("generate", epilog=EPILOG)
@@ -32,16 +32,17 @@ def key_command() -> None:
 @output_option
 @click.argument("name", type=click.Path(path_type=Path))
 def generate_command(*, name: Path, output: str) -> None:
-    """Create an Ed25519 key: the private key in NAME.key, the public key in NAME.pub.
+    """Generate an Ed25519 signing key, and write it to NAME.key and NAME.pub.
 
-    Only the owner may read the private key. Existing files are not replaced. Prints the public key.
+    Only you can read the private key, NAME.key. Existing files are never replaced. The public key is also
+    printed.
     """
     pair = generate_key()
     _write(name.with_name(f"{name.name}.key"), pair.private, 0o600)
     public = name.with_name(f"{name.name}.pub")
     _write(public, pair.public, 0o644)
     print_message(
-        f"key {pair.key_id}: put this line into spec.backup.trustedKeys, or pass {public} to --trusted-key"
+        f"key {pair.key_id}: add this line to spec.backup.trustedKeys, or pass {public} to --trusted-key"
     )
     line = pair.public.decode().splitlines()[1]
     print_result(output, line, {"keyId": pair.key_id, "publicKey": line})
@@ -56,5 +57,5 @@ def _write(file: Path, content: bytes, mode: int) -> None:
     except OSError as error:
         why = (error.strerror or "failed").lower()
         raise ConfigurationError(
-            f"write {file}", why, hint="choose new file names in an existing folder"
+            f"write {file}", why, hint="choose an unused name in an existing folder"
         ) from error

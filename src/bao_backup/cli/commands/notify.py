@@ -20,13 +20,14 @@ Examples:
   bao-backup notify test --config clusters.yaml
   bao-backup notify test --notify-file /etc/bao-backup/receivers
   kubectl exec deployment/bao-backup -- bao-backup notify test
-The exit code is 1 if a receiver cannot be used, or refused the message.
+The exit code is 1 if no receiver is configured, or if one is invalid or
+rejects the message.
 """
 
 
 @click.group("notify", epilog=EPILOG)
 def notify_command() -> None:
-    """Send a trial message to the receivers of notifications."""
+    """Test the receivers of notifications."""
 
 
 @notify_command.command("test", epilog=EPILOG)
@@ -35,7 +36,7 @@ def notify_command() -> None:
     "-c",
     type=click.Path(path_type=Path),
     envvar="BAO_BACKUP_CONFIG",
-    help="Use the receivers that `serve` has with these documents.",
+    help="Test the receivers that `serve` uses with this configuration.",
 )
 @secrets_option
 @verbose_option
@@ -45,21 +46,23 @@ def notify_command() -> None:
 def trial_command(
     *, config: Path | None, secrets: Path | None, output: str, names: tuple[str, ...], notify: NotifyOptions
 ) -> int:
-    """Send a trial message to each receiver, or to those with these names.
+    """Send a test message to every receiver, or only to the named ones.
 
-    A ping only gets a line for its log, so a missing backup stays visible.
+    A --ping receiver gets only a log entry, not a success ping, so the test cannot hide a missing backup.
     """
     folder = secrets_beside(config or Path(), secrets) if config or secrets else None
     receivers = notify.receivers(folder).read()
     if not receivers:
-        hint = "give --notify, --notify-file or --config"
+        hint = "pass --notify, --notify-file or --config"
         if folder is not None:
             secret = shown_name(Path(folder, SECRET))
-            hint = f"write a URL into a file in {secret}, or give --notify or --notify-file"
-        raise ConfigurationError("send a trial message", "there is no receiver", hint=hint)
+            hint = f"save a receiver's URL in a file in {secret}, or pass --notify or --notify-file"
+        raise ConfigurationError("send a test message", "no receiver is configured", hint=hint)
     if set(names) - receivers.keys():
-        why = f"expected names among {', '.join(receivers)}"
-        raise ConfigurationError("send a trial message", why, hint="correct the name, or leave it out")
+        why = f"unknown receiver; the receivers are {', '.join(receivers)}"
+        raise ConfigurationError(
+            "send a test message", why, hint="correct the name, or omit it to test all receivers"
+        )
     rows, errors = [], []
     for name in dict.fromkeys(names or receivers):
         receiver, kind = receivers[name], ""

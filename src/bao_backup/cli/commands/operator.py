@@ -25,9 +25,10 @@ Examples:
   bao-backup operator --image registry.example/bao-backup:1.0
   bao-backup operator --image ... --namespace team-a --namespace team-b
   bao-backup operator --image ... --kubeconfig ~/.kube/config --no-lease
-Each option can also be set by a variable: BAO_BACKUP_IMAGE,
-BAO_BACKUP_NAMESPACE (several with spaces between them), and so on. SIGTERM
-ends the manager within seconds. Runs are Jobs, and continue.
+Every option also has a short variable: BAO_BACKUP_IMAGE, BAO_BACKUP_NAMESPACE
+(names separated by spaces), and so on.
+
+SIGTERM stops the operator within seconds. Jobs that are running continue.
 """
 
 
@@ -40,21 +41,21 @@ ends the manager within seconds. Runs are Jobs, and continue.
     metavar="NAME",
     help="Manage only the clusters in this namespace. Repeatable. Default: all namespaces.",
 )
-@click.option("--image", required=True, metavar="IMAGE", help="Image of the runs: the image of this program.")
+@click.option("--image", required=True, metavar="IMAGE", help="The bao-backup image that Jobs use.")
 @click.option(
     "--earlier-image",
     "earlier_images",
     multiple=True,
     envvar="BAO_BACKUP_EARLIER_IMAGE",
     metavar="IMAGE",
-    help="Used where Kubernetes refuses --image, as in a rollback. Repeatable.",
+    help="Fallback image, for when Kubernetes rejects --image, as in a rollback. Repeatable.",
 )
 @click.option(
     "--image-pull-policy",
     type=click.Choice(["Always", "IfNotPresent", "Never"]),
     default="IfNotPresent",
     show_default=True,
-    help="When nodes pull the image.",
+    help="Pull policy for the image.",
 )
 @click.option(
     "--image-pull-secret",
@@ -62,21 +63,21 @@ ends the manager within seconds. Runs are Jobs, and continue.
     multiple=True,
     envvar="BAO_BACKUP_IMAGE_PULL_SECRET",
     metavar="NAME",
-    help="Secret for pulling the image, in each cluster's namespace. Repeatable.",
+    help="Image pull Secret, in each cluster's namespace. Repeatable.",
 )
 @click.option(
     "--network-policy/--no-network-policy",
     default=True,
     show_default=True,
-    help="Whether to create a NetworkPolicy for runs.",
+    help="Create a NetworkPolicy for the Jobs.",
 )
 @click.option(
     "--allowed",
     default="{}",
     metavar="JSON",
-    help="What documents may use, in the form of `allowed` in the chart. Default: little.",
+    help="What documents may use, in the format of the chart value `allowed`. Default: the minimum.",
 )
-@click.option("--openshift", is_flag=True, help="Let OpenShift choose the user and group ids of pods.")
+@click.option("--openshift", is_flag=True, help="Let OpenShift choose the user and group IDs of pods.")
 @click.option(
     "--lease-name",
     default="bao-backup",
@@ -84,9 +85,14 @@ ends the manager within seconds. Runs are Jobs, and continue.
     metavar="NAME",
     help="Name of the Lease for leader election.",
 )
-@click.option("--lease-namespace", metavar="NAME", help="Its namespace. Default: that of this pod.")
 @click.option(
-    "--lease/--no-lease", default=True, show_default=True, help="Without a Lease, run only one replica."
+    "--lease-namespace", metavar="NAME", help="Namespace of the Lease. Default: this pod's namespace."
+)
+@click.option(
+    "--lease/--no-lease",
+    default=True,
+    show_default=True,
+    help="Elect a leader. Without a Lease, run only one replica.",
 )
 @click.option(
     "--max-runs",
@@ -100,7 +106,7 @@ ends the manager within seconds. Runs are Jobs, and continue.
     metavar="HOST:PORT",
     default="0.0.0.0:9180",
     show_default=True,
-    help="Address of /healthz, /readyz, /metrics and the status page.",
+    help="Listen address for /healthz, /readyz, /metrics and the status page.",
 )
 @page_option
 @click.option(
@@ -108,17 +114,20 @@ ends the manager within seconds. Runs are Jobs, and continue.
     type=click.Choice(["text", "json"]),
     default="json",
     show_default=True,
-    help="Format of the log.",
+    help="Log format.",
 )
 @click.option(
-    "--kubeconfig", metavar="FILE", default="", help="To run outside a cluster. Default: KUBECONFIG."
+    "--kubeconfig",
+    metavar="FILE",
+    default="",
+    help="Kubeconfig, to run outside a cluster. Default: KUBECONFIG.",
 )
-@click.option("--context", "kube_context", metavar="NAME", default="", help="Context of the kubeconfig.")
+@click.option("--context", "kube_context", metavar="NAME", default="", help="Kubeconfig context to use.")
 @click.option("--verbose", "-v", is_flag=True, help="Log the details of errors.")
 @click.option(
     "--notify-config-map",
     metavar="NAME",
-    help="ConfigMap beside the Lease that remembers what was sent. Default: LEASE-notifications.",
+    help="ConfigMap that records sent notifications, in the Lease's namespace. Default: LEASE-notifications.",
 )
 @notify_options
 def operator_command(
@@ -133,7 +142,7 @@ def operator_command(
     verbose: bool,
     **options: Any,
 ) -> None:
-    """Schedule backups as Jobs on Kubernetes, until SIGTERM."""
+    """Run scheduled backups as Kubernetes Jobs."""
     operating = load("bao_backup.managers.operator")
     from bao_backup.adapters.kubernetes.api.connection import connect, own_namespace
     from bao_backup.adapters.kubernetes.runtime.ledger import LedgerConfigMap

@@ -35,21 +35,21 @@ Examples:
     type=click.Choice([each.value for each in Purpose]),
     default=Purpose.BACKUP.value,
     show_default=True,
-    help="For a run (which also verifies and prunes), a restore, runs that only prune, copies in the"
-    " secondary target, or read-only use.",
+    help="What the permissions are for. backup also verifies and prunes, copy writes to a secondary target,"
+    " and verify is read-only.",
 )
 @click.option(
-    "--target-name", metavar="NAME", help="For this target of the document. Default: the primary one."
+    "--target-name", metavar="NAME", help="Print the permissions for this target. Default: primary."
 )
+@click.option("--issuer", metavar="URL", default="", help="Issuer of the pods' service account tokens.")
 @click.option(
-    "--issuer", metavar="URL", default="", help="Issuer of the pods' tokens, for roles that accept them."
+    "--issuer-ca", metavar="FILE", default="", help="CA certificate of the issuer, if it is private."
 )
-@click.option("--issuer-ca", metavar="FILE", default="", help="CA of the issuer, if it is a private one.")
 @click.option(
     "--subject",
     metavar="NAME",
     default="",
-    help="Subject of the run's tokens, if it is not the ServiceAccount of the pod.",
+    help="Subject of those tokens. Default: the pod's ServiceAccount.",
 )
 @click.option("--force", is_flag=True, help="With --for restore: also allow forced restores.")
 @click.option(
@@ -58,7 +58,7 @@ Examples:
     type=click.Choice(["text", "json"]),
     default="text",
     show_default=True,
-    help="Files and commands for a shell, or JSON for machines.",
+    help="Output format; text is a shell script.",
 )
 def policy_command(
     *,
@@ -71,13 +71,13 @@ def policy_command(
     output: str,
     **given: Any,
 ) -> None:
-    """Print least-privilege permissions for a cluster's runs, in the store and in OpenBao or Vault.
+    """Print least-privilege permissions for the store, and for OpenBao or Vault.
 
-    store: the permissions in the target. server: the policy and the role in OpenBao. lifecycle: bucket rules
-    that match the retention policy. Without an argument, all three are printed.
+    "store" prints the permissions for the target, "server" the policy and role for OpenBao, and "lifecycle"
+    bucket rules that match the retention policy. By default, all three are printed.
 
-    The command only prints. Read the script, complete it, and paste it. Restores have a role of their own
-    (--for restore), so that backups cannot restore.
+    The command changes nothing. Review the script, fill in its placeholders, and run it. Restores have their
+    own role (--for restore), so the login for backups cannot restore.
     """
     asked = _policy_request(config, cluster, secrets, Purpose(purpose), target_name)
     asked = replace(asked, **{name: value for name, value in given.items() if value})
@@ -107,12 +107,12 @@ def _policy_request(
                 return request_of_target(document, target, purpose, accounts)
             for each in backup.secondary_targets if backup else ():
                 print_message(
-                    f"the target {each.name} needs permissions of its own: add --target-name {each.name}"
+                    f"the target {each.name} needs its own permissions: add --target-name {each.name}"
                 )
             return request_of_document(document, purpose, accounts)
     if target:
         raise ConfigurationError(
-            "use --target-name", "only a document has names for targets", hint="give --config"
+            "use --target-name", "targets have names only in a configuration", hint="pass --config"
         )
     settings = load_settings(config, cluster, secrets)
     return request_of_run(settings, purpose, _accounts(settings.name))

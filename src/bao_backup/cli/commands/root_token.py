@@ -24,7 +24,7 @@ Examples:
   bao-backup root-token > token
   bao-backup root-token --to https://vault-0.example:8200 \\
     --ca-file ca.crt > token
-Keys that are not typed come from standard input, one a line.
+Without a terminal, the keys are read from standard input, one per line.
 """
 
 
@@ -33,16 +33,16 @@ Keys that are not typed come from standard input, one a line.
 @click.option(
     "--cancel-open",
     is_flag=True,
-    help="Cancel an attempt that is still open at the server, with the keys that people gave to it.",
+    help="First cancel a root token generation that is in progress. The keys entered for it are discarded.",
 )
 @output_option
 @quiet_option
 @verbose_option
 def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str, quiet: bool) -> None:
-    """Make a root token from unseal keys, where no login is left.
+    """Generate a root token from the unseal keys, when no login works any more.
 
-    It asks for the keys one by one, shows none of them, and prints the token. With an automatic seal it wants
-    the recovery keys. Revoke the token when you are done: bao token revoke -self.
+    The command prompts for the keys one by one without echoing them, and prints the token. With auto-unseal,
+    enter the recovery keys. When you are done, revoke the token with `bao token revoke -self`.
     """
     from bao_backup.adapters.openbao import HttpBao
     from bao_backup.adapters.openbao.root_token import RootTokenMaker
@@ -57,8 +57,8 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
         def ask_share(number: int, required: int) -> bytes:
             if not typed:
                 if not given:
-                    why = f"{required} keys are needed, {number - 1} were given"
-                    raise KeysUnusableError("make a root token", why, hint="give one key a line")
+                    why = f"the server requires {required} keys, but the input had {number - 1}"
+                    raise KeysUnusableError("generate a root token", why, hint="enter one key per line")
                 return given.pop(0)
             with reporter.aside():
                 return ask_hidden_share(f"Unseal key {number} of {required}", stop)
@@ -68,8 +68,8 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
         try:
             token = RootTokenMaker(leader, settings, cancel_open=cancel_open).make(ask_share)
         except InterruptedRunError as error:
-            hint = "no token was made; run it again"
+            hint = "no token was generated; run the command again"
             raise InterruptedRunError(
-                f"make a root token at {leader.address}", error.why, hint=hint
+                f"generate a root token at {leader.address}", error.why, hint=hint
             ) from error
     print_result(output, token, {"token": token})

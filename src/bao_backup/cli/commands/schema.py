@@ -11,7 +11,7 @@ from bao_backup.terminal.output import print_json
 EPILOG = """\b
 Examples:
   bao-backup schema > bao-backup.schema.json
-Editors with YAML support use the schema if the document begins with
+Editors with YAML support use the schema if the file starts with:
   # yaml-language-server: $schema=bao-backup.schema.json
 """
 
@@ -19,5 +19,5 @@ Editors with YAML support use the schema if the document begins with
 @click.command("schema", epilog=EPILOG)
 @verbose_option
 def schema_command() -> None:
-    """Print the JSON Schema of documents. Editors use it to complete and check them."""
+    """Print the JSON Schema of the configuration, for completion and validation in editors."""
     print_json(document_schema())

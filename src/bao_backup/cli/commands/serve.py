@@ -29,8 +29,8 @@ Examples:
   bao-backup serve --config clusters.yaml
   bao-backup serve --config /etc/bao-backup --log-format json \\
     --listen 0.0.0.0:9090
-Changed documents are read again. After SIGTERM, the manager waits for its
-runs; a second SIGTERM aborts them.
+Changes to the configuration are picked up automatically. After SIGTERM, serve
+waits for running backups. A second SIGTERM aborts them.
 """
 
 
@@ -50,7 +50,7 @@ runs; a second SIGTERM aborts them.
     metavar="HOST:PORT",
     default="127.0.0.1:9180",
     show_default=True,
-    help="Address of /healthz, /readyz, /metrics and the status page.",
+    help="Listen address for /healthz, /readyz, /metrics and the status page.",
 )
 @page_option
 @click.option(
@@ -66,14 +66,14 @@ runs; a second SIGTERM aborts them.
     type=Seconds(0, 86400),
     default=300.0,
     show_default=True,
-    help="How long to wait for runs after SIGTERM before they are aborted: a duration, such as 30s or 2m.",
+    help="How long runs may continue after SIGTERM before they are aborted, e.g. 30s or 2m.",
 )
 @click.option(
     "--log-format",
     type=click.Choice(["text", "json"]),
     default="text",
     show_default=True,
-    help="Format of the log.",
+    help="Log format.",
 )
 @click.option("--verbose", "-v", is_flag=True, help="Log the details of errors.")
 @notify_options
@@ -90,7 +90,7 @@ def serve_command(  # noqa: PLR0913 - one for each option
     verbose: bool,
     notify: NotifyOptions,
 ) -> None:
-    """Schedule and execute backups without Kubernetes, until SIGTERM."""
+    """Run scheduled backups on this machine, without Kubernetes."""
     log = LineLog(log_format, verbose=verbose)
     secrets_folder = secrets_beside(config, secrets)
     if warning := check_folders(config=config, secrets=Path(secrets_folder), state=state):

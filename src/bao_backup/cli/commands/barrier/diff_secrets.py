@@ -22,8 +22,7 @@ from bao_backup.terminal.output import output_option
 EPILOG = """\b
 Examples:
   bao-backup secrets diff ./monday.snap ./tuesday.snap --unseal-keys -
-  bao-backup secrets diff --config clusters.yaml \\
-    2026-11-22T02-00-00Z-5c7ad90e.snap latest secret/app \\
+  bao-backup secrets diff --config clusters.yaml 5c7ad90e latest secret/app \\
     --unseal-keys keys.txt --values
 """
 COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
@@ -35,16 +34,16 @@ COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
 @click.argument("old", metavar="OLD")
 @click.argument("new", metavar="NEW")
 @click.argument("path", default="")
-@click.option("--values", is_flag=True, help="Also print the values of changed fields. They are secrets.")
+@click.option("--values", is_flag=True, help="Also print the secret values of changed fields.")
 def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str, values: bool) -> None:
-    """Show what was added, removed, changed or moved from the backup OLD to NEW.
+    """Show which secrets were added, removed, changed or moved between two backups.
 
-    OLD and NEW are files, or keys in the store. Without --values, only names and versions are printed.
-    Of keys, CAs, connections and roles it never prints a value.
+    OLD and NEW are local files or stored backups. Without --values, only names and versions are printed. The
+    values of keys, CAs, connections and roles are never printed.
 
-    Namespaces, engines, auth methods and audit devices of every type are compared, too. Of all else, such as
-    users, groups, MFA rules and quotas, it names each area that changed. It leaves out what changes with
-    mere use, such as tokens, leases, secret ids and issued certificates.
+    Namespaces, engines, auth methods and audit devices of every type are compared too. For everything else,
+    such as users, groups, MFA rules and quotas, the command names the area that changed. It ignores data that
+    changes in normal use, such as tokens, leases, secret IDs and issued certificates.
     """
     path = path.lstrip("/")
     with opening.open_all(old, new, listing=True) as opened:
@@ -65,7 +64,7 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
                 write_lines(_field_lines(rows if values else ()))
         report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
         if not known:
-            raise SecretNotInBackupError(f"compare {path}", "no secret was found there in either backup")
+            raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
 
 
 def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:

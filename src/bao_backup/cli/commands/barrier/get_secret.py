@@ -29,18 +29,16 @@ Examples:
 @click.command("get", epilog=EPILOG)
 @opening_options
 @output_option
-@click.argument("what", metavar="FILE|KEY")
+@click.argument("what", metavar="FILE|BACKUP")
 @click.argument("path")
 @namespace_option
-@click.option(
-    "--version", type=click.IntRange(min=1), help="An older version. Only for engines with versions."
-)
+@click.option("--version", type=click.IntRange(min=1), help="Read this version of a KV v2 secret.")
 @click.option(
     "--field",
     metavar="NAME",
-    help="Print only the value of this field; into a pipe or file, without a newline.",
+    help="Print only the value of this field. No newline is added in a pipe or file.",
 )
-@click.option("--raw", is_flag=True, help="Print the storage entry at PATH. For other engines and for auth/.")
+@click.option("--raw", is_flag=True, help="Print the raw storage entry, for other engines and auth/.")
 def get_command(
     *,
     opening: Opening,
@@ -52,9 +50,9 @@ def get_command(
     field: str | None,
     raw: bool,
 ) -> None:
-    """Print the secret at PATH, in the format of `kv get`.
+    """Print a secret from a backup, in the format of `bao kv get`.
 
-    The path of a policy is sys/policies/acl/NAME.
+    FILE|BACKUP is a local file, a stored backup, or "latest". The PATH of a policy is sys/policies/acl/NAME.
     """
     with opening.open(what) as opened:
         snapshot, keyrings = opened.source, opened.unsealed.keyrings
@@ -69,7 +67,7 @@ def get_command(
     _warn_of_deleted(secret, snapshot.context.clock.now())
     if field is not None:
         if secret.data.get(field) is None:  # as `kv get`: a script would take "<nil>" for the value
-            why = "its value is null" if field in secret.data else "the secret has no such field"
+            why = "the field's value is null" if field in secret.data else "the secret has no such field"
             raise SecretNotInBackupError(f"read the field {field} of {path}", why)
         text = value_text(secret.data[field], rounded=secret.state is not None)
         write_out(text.encode() if terminal_width() is None else text)

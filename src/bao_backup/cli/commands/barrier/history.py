@@ -37,8 +37,8 @@ Examples:
 """
 COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
 _RESTORE = (
-    "RESTORE FROM is the newest backup with the value of that line, or with the last one before a loss. "
-    "Give it to bao-backup secrets restore."
+    "RESTORE FROM is the newest backup that has the row's value, or the last value before it was lost. "
+    "Pass it to bao-backup secrets restore."
 )
 
 
@@ -48,14 +48,15 @@ _RESTORE = (
 @output_option
 @click.argument("path")
 @namespace_option
-@click.option("--values", is_flag=True, help="Also print each value. They are secrets.")
+@click.option("--values", is_flag=True, help="Also print the secret values.")
 def history_command(
     *, opening: Opening, selection: Selection, output: str, path: str, namespace: str, values: bool
 ) -> None:
-    """Show when a secret, a folder or a policy appeared, changed and vanished, and which backup has it.
+    """Show when a secret, folder or policy was added, changed or removed, and which backup has it.
 
-    Reads and verifies each backup of the cluster, and asks for the keys once. A change is dated between two
-    opened backups. Backups that cannot be opened are named. Policies are below sys/policies/acl/.
+    The command reads and verifies every backup of the cluster, and asks for the keys once. Each change is
+    dated by the two opened backups around it. Backups that cannot be opened are listed. Policies are under
+    sys/policies/acl/.
     """
     path = namespace + path.lstrip("/")
     selected = select_backups(opening.backups)

@@ -30,10 +30,10 @@ Examples:
 @click.command("list", epilog=EPILOG)
 @opening_options
 @output_option
-@click.argument("what", metavar="FILE|KEY")
+@click.argument("what", metavar="FILE|BACKUP")
 @click.argument("path", default="")
 @namespace_option
-@click.option("--raw", is_flag=True, help="List storage entries, of any engine.")
+@click.option("--raw", is_flag=True, help="List raw storage entries, for any type of engine.")
 def list_command(
     *,
     opening: Opening,
@@ -43,10 +43,12 @@ def list_command(
     namespace: str,
     raw: bool,
 ) -> None:
-    """List the secrets, keys, CAs or roles below PATH, or the policies in sys/policies/acl. Prints no value.
+    """List the secrets, keys, CAs, roles or policies in a backup, without their values.
 
-    Without PATH, list the engines: of the selected namespace, or else of all. With --raw, also list the
-    auth methods, and the areas by which `diff` and warnings name them.
+    FILE|BACKUP is a local file, a stored backup, or "latest". Policies are under sys/policies/acl.
+
+    Without PATH, the command lists the secrets engines of the selected namespace, or of all namespaces. --raw
+    adds the auth methods, and the storage area of each mount, as `diff` and warnings name it.
     """
     with opening.open(what, listing=True) as opened:
         snapshot, keyrings, gaps = opened.source, opened.unsealed.keyrings, Gaps()
@@ -56,7 +58,7 @@ def list_command(
             with opened.reporter.aside():
                 _print_secrets(mount, found, output, snapshot.context.clock.now())
                 if below and not found:
-                    print_message(f"warning: nothing was found below {path}; check the path")
+                    print_message(f"warning: nothing was found under {path}; check the path")
         else:
             mounts = _find_mounts(opened, namespace, gaps, raw=raw)
             with opened.reporter.aside():
@@ -71,7 +73,7 @@ def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps, *, raw: bool)
     if namespace not in found.namespaces:
         report_gaps([(opened, gaps)])
         why = f"there is no namespace {namespace}, or its keys were not given"
-        raise SecretNotInBackupError("list the engines", why, hint="leave out --namespace to see all")
+        raise SecretNotInBackupError("list the engines", why, hint="omit --namespace to list all namespaces")
     mounts = (*found.mounts, *(found.auth_mounts if raw else ()))
     return [each for each in mounts if each.namespace.startswith(namespace)]
 

@@ -21,19 +21,20 @@ Examples:
   bao-backup prove ./vault.snap --unseal-keys keys.txt
   bao-backup prove --target s3://backups --cluster default/vault latest \\
     --static-key seal.key
-Run it on a machine that you trust: its memory holds the keys meanwhile.
+Run this only on a machine that you trust: the keys are held in its memory.
 """
 
 
 @click.command("prove", epilog=EPILOG)
 @opening_options
 @output_option
-@click.argument("what", metavar="FILE|KEY")
+@click.argument("what", metavar="FILE|BACKUP")
 def prove_command(*, opening: Opening, output: str, what: str) -> None:
-    """Prove that your keys open a backup, and that its cluster made it.
+    """Check that your unseal keys decrypt a whole backup, and that its cluster created it.
 
-    The command checks every given key, decrypts every record, and prints none. FILE|KEY is a file on this
-    machine, or a backup's key (or "latest") in the store. There, the result is written beside the backup.
+    The command checks every key that you pass, and decrypts every record without printing any. It needs no
+    server. FILE|BACKUP is a local file, a stored backup, or "latest". A stored backup is then recorded as
+    opened.
     """
     with opening.open(what) as snapshot:
         proven = prove(snapshot.source, snapshot.unsealed)
@@ -70,15 +71,15 @@ def _print(opened: OpenedBackup) -> None:
         (
             ("backup", opened.key),
             ("size", size_in_words(opened.size)),
-            ("origin", "its cluster sealed these checksums"),
+            ("origin", "authentic: its cluster sealed the checksums"),
             ("key generation", opened.key_generation),
             *(
                 (f"keys of {each.namespace}" if each.namespace else "keys", each.describe())
                 for each in opened.keys
             ),
             ("records opened", f"{records.opened:,}"),
-            ("plain by design", f"{records.plain:,}"),
-            ("closed", f"{closed}: their keys were not given" if records.closed else ""),
+            ("never encrypted", f"{records.plain:,}"),
+            ("not opened", f"{closed}: their keys were not given" if records.closed else ""),
             ("not checked", f"{records.not_checked:,}" if records.not_checked else ""),
             *((f"  {area.name}", f"{area.entries:,}") for area in records.not_checked_areas),
             ("unreadable", f"{records.unreadable:,}" if records.unreadable else ""),
@@ -93,5 +94,5 @@ def _verdict(opened: OpenedBackup) -> str:
         return "damaged"
     wrong = sum(len(each.wrong) for each in opened.keys)
     unchecked = opened.records.not_checked + opened.records.closed
-    verdict = f"it opens, but not with {wrong} of the given keys" if wrong else "these keys open it"
+    verdict = f"opened, but not with {wrong} of the given keys" if wrong else "these keys open it"
     return f"{verdict}; {count_in_words(unchecked, 'record')} not checked" if unchecked else verdict

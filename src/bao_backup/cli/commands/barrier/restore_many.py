@@ -18,7 +18,7 @@ from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import print_message, write_out
 
-_MAY_WAIT = "if a backup has shrunk by the loss, retention still waits for bao-backup accept"
+_MAY_WAIT = "if the loss made a backup shrink, retention stays paused until you run bao-backup accept"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,7 +53,7 @@ def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOpti
         raise ConfigurationError(doing, "there is no terminal to ask for confirmation", hint="use --yes")
     with opened.reporter.aside():
         if not ask(f"{question} (yes/no)", {"yes", "y"}, opened.source.context.cancellation):
-            raise ConfigurationError(doing, "it was not confirmed", hint="nothing was written")
+            raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was written")
 
 
 def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
@@ -65,9 +65,12 @@ def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
     if (selected := opened.named.selected) is not None:
         try:
             marked = ", ".join(each.key.rpartition("/")[2] for each in selected.backups() if each.shrunk)
-            text = marked and f"retention still waits for bao-backup accept; marked as shrunk: {marked}"
+            text = (
+                marked
+                and f"retention stays paused until you run bao-backup accept; marked as shrunk: {marked}"
+            )
         except StorageError as error:  # the restore itself has succeeded
-            text = f"{_MAY_WAIT}; the backups cannot be listed: {error.why}"
+            text = f"{_MAY_WAIT}; cannot list the backups: {error.why}"
     if text:
         with opened.reporter.aside():
             print_message(text)
@@ -82,7 +85,7 @@ def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
         with opened.reporter.aside():
             print_message(f"warning: the restore would fail: {error.why}")
     if options.dry_run:
-        outcome = "nothing is written: this is a dry run"
+        outcome = "dry run: nothing was written"
     else:
         if restore.to_write:
             confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
@@ -99,8 +102,8 @@ def _outcome(restore: ManyRestore) -> str:
     """The closing line. It names all that may still differ from the backup."""
     counts = restore.counts
     remains = {
-        "changed at the server and not overwritten": counts[Action.CHANGED] - restore.kept,
-        "different at the server and never replaced": restore.kept,
+        "changed on the server and not overwritten": counts[Action.CHANGED] - restore.kept,
+        "different on the server and never replaced": restore.kept,
         "not compared": counts[Action.NOT_COMPARED],
     }
     notes = [f"{count:,} {what}" for what, count in remains.items() if count]
@@ -117,22 +120,22 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
             if step.action.writes:
                 print_message(printable(f"{step.action} {step.path}" + (step.note and f": {step.note}")))
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
-    print_message(f"the plan: {counts}")
+    print_message(f"plan: {counts}")
     for warning in restore.warnings:
         print_message(printable(f"warning: {warning}"))
     if restore.destructive:
-        print_message(f"warning: writes that destroy something, as their notes say: {restore.destructive:,}")
+        print_message(f"warning: writes that destroy data (see their notes): {restore.destructive:,}")
     if restore.kept:
         print_message(
-            f"warning: keys that differ and are never replaced, as their notes say: {restore.kept:,}"
+            f"warning: keys that differ and will not be replaced (see their notes): {restore.kept:,}"
         )
     if changed := restore.counts[Action.CHANGED] - restore.kept:
         print_message(
-            f"what is changed stays as it is at the server ({changed:,}); --overwrite restores it, too"
+            f"items that changed on the server are skipped ({changed:,}); add --overwrite to restore them"
         )
     if restore.replaceable:
         print_message(
-            "what is not compared may differ. To write the backup's, which may undo a rotation, run:"
+            "items that were not compared may differ. To overwrite them, which may undo a rotation, run:"
         )
         for path in restore.replaceable:
             print_message(printable(f"  {overwrite_command(path)}"))

@@ -17,14 +17,14 @@ def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptio
     with opened.reporter.aside():
         now = opened.source.context.clock.now()
         print_message(printable(f"from the backup: {_describe(restore.secret, now)}"))
-        print_message(printable(f"at the server: {_present(restore)}"))
+        print_message(printable(f"on the server: {_present(restore)}"))
         for warning in restore.warnings:
             print_message(f"warning: {warning}")
     fields = {"path": restore.path, "server": options.server, "existed": restore.existed}
     if restore.warnings:
         fields["note"] = restore.steps[0].note
     if options.dry_run:
-        text, fields = "nothing is written: this is a dry run", fields | {"dryRun": True}
+        text, fields = "dry run: nothing was written", fields | {"dryRun": True}
     else:
         confirm(opened, restore.path, "Write it?", options)
         restore.write()
@@ -36,7 +36,7 @@ def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptio
 
 def _describe(secret: Secret, now: datetime) -> str:
     state = secret.state
-    text = f"version {state.version} of {state.created_time}" if state else "the value"
+    text = f"version {state.version}, created {state.created_time}" if state else "the value"
     text += f", with the fields {', '.join(sorted(secret.data)) or 'none'}"
     if secret.settings:
         text += f", and the metadata {', '.join(secret.settings)}"
@@ -47,11 +47,11 @@ def _describe(secret: Secret, now: datetime) -> str:
 
 def _present(restore: OneRestore) -> str:
     if not restore.existed:
-        return f"there is no {restore.path}"
+        return f"{restore.path} does not exist"
     if restore.deletion:
         undo = "" if restore.deletion == "destroyed" else " (kv undelete reverses a deletion)"
-        return f"version {restore.version}, which is {restore.deletion}{undo}; a new version is written"
+        return f"version {restore.version}, which is {restore.deletion}{undo}; a new version will be written"
     if restore.version:
-        fate = "stays as an older version" if restore.stays else "is overwritten"
+        fate = "will be kept as an older version" if restore.stays else "will be overwritten"
         return f"version {restore.version}, which {fate}"
-    return f"there is a {restore.path}, which is overwritten"
+    return f"{restore.path} exists, and will be overwritten"

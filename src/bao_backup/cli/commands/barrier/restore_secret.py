@@ -32,7 +32,10 @@ Examples:
   bao-backup secrets restore --config clusters.yaml latest \\
     sys/policies/acl/app --unseal-keys keys.txt \\
     --to https://bao.example:8200 --token-file token.txt --yes
-The token needs these permissions; list only with --recursive:
+With --config, --to and --token-file are required, because the variables of
+your shell may point to another cluster.
+
+The token needs these permissions (list is needed only with --recursive):
   KV version 2   ENGINE/data/PATH       create, read, update
                  ENGINE/metadata/PATH   create, read, update, list
                  ENGINE/config          read, optional: for max_versions
@@ -74,37 +77,34 @@ The token needs these permissions; list only with --recursive:
                                         read, optional: or as in the backup
                  auth/METHOD/config, sys/auth: read
   all            sys/capabilities-self  update, as in the default policy
-With a document, --to and --token-file are required: your shell may be for
-another cluster.
 """
 
 
 @click.command("restore", epilog=EPILOG)
 @opening_options
-@click.argument("what", metavar="FILE|KEY")
+@click.argument("what", metavar="FILE|BACKUP")
 @click.argument("path")
 @namespace_option
-@click.option(
-    "--version", type=click.IntRange(min=1), help="An older version. Only for engines with versions."
-)
-@click.option(
-    "--recursive", "-r", is_flag=True, help="Restore all that is missing in the folder or engine PATH."
-)
+@click.option("--version", type=click.IntRange(min=1), help="Restore this version of a KV v2 secret.")
+@click.option("--recursive", "-r", is_flag=True, help="Restore everything that is missing under PATH.")
 @click.option(
     "--overwrite",
     is_flag=True,
-    help="Also restore changed items of a folder, changed metadata, and a named item that is not compared.",
+    help="Also overwrite changed items and metadata, and a named item that cannot be compared.",
 )
 @click.option(
-    "--into", metavar="PATH", default="", help="Write to this path. A leading / starts at the root namespace."
+    "--into",
+    metavar="PATH",
+    default="",
+    help="Restore to a different path. A leading / starts at the root namespace.",
 )
-@click.option("--enable", is_flag=True, help="Enable a missing engine, auth method or namespace again.")
+@click.option("--enable", is_flag=True, help="Re-create a missing engine, auth method or namespace.")
 @click.option(
     "--allow-lost-restrictions",
     is_flag=True,
-    help="Write roles even if logins lose a restriction, such as MFA. The plan says who gets in.",
+    help="Write roles even if logins lose a restriction, such as MFA. The plan shows who could log in.",
 )
-@click.option("--dry-run", is_flag=True, help="Show what would be written, and stop.")
+@click.option("--dry-run", is_flag=True, help="Show what would be written, without writing.")
 @server_binary_option
 @server_options("--to")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
@@ -125,16 +125,17 @@ def restore_command(  # noqa: PLR0913 - its options
     server: ServerOptions,
     **flags: Any,
 ) -> None:
-    """Restore secrets, policies, roles, keys or engines into a running server.
+    """Restore secrets, policies, roles, keys or engines from a backup into a running server.
 
-    The command first shows what it will write, by names and versions. In an engine with versions it adds
-    new versions, with their metadata, and names each old version that this destroys. It leaves alone what
-    somebody changes meanwhile. After an interruption, the same command goes on.
+    The command first shows what it will write, by name and version. In a KV v2 engine it adds new versions
+    with their metadata, and names each old version that this would destroy. It skips items that someone
+    changes in the meantime. After an interruption, run the same command again to continue.
 
-    Roles of SSH engines and of AppRole, Kubernetes, JWT and certificate logins are read from a throwaway
-    server, as `browse` starts it. An AppRole gets its role id back. Secret ids and users' passwords are not
-    restorable. A key that the server has is never replaced. The path of a namespace restores all that is in
-    it, and in the namespaces below it. The path of the root namespace is /.
+    Roles of SSH engines, and of AppRole, Kubernetes, JWT and certificate auth, are read from a throwaway
+    server, as in `browse`. An AppRole keeps its role ID. Secret IDs and user passwords cannot be restored. A
+    key that exists on the server is never replaced.
+
+    If PATH is a namespace, everything in it and in its child namespaces is restored. The root namespace is /.
     """
     from bao_backup.executor.item_restore import ItemRequest, ItemRestore
 
@@ -164,5 +165,7 @@ def _refuse_shell(server: ServerOptions, namespace: str) -> None:
         "--namespace PATH": not (namespace and by_variable),
     }
     if missing := [option for option, value in given.items() if not value]:
-        why = "with a document, the server, login and namespace of the shell do not count"
-        raise ConfigurationError("find the server", why, hint=f"give {' and '.join(missing)}")
+        why = "with --config, the server, token and namespace in the environment are ignored"
+        raise ConfigurationError(
+            "choose the server to restore into", why, hint=f"pass {' and '.join(missing)}"
+        )

@@ -20,7 +20,10 @@ Examples:
 
 @click.group("secrets", epilog=EPILOG)
 def secrets_command() -> None:
-    """Read or restore secrets of a backup, with the unseal keys. Reading needs no server."""
+    """List, read, compare or restore single secrets from a backup.
+
+    These commands need the unseal keys. Only restore needs a running server.
+    """
 
 
 for command in (list_command, get_command, diff_command, history_command, restore_command):

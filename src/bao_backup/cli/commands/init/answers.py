@@ -25,14 +25,14 @@ from bao_backup.wiring import connect
 NAME = "openbao"
 #: How many of the next scheduled backups are shown.
 SLOTS = 3
-_HEAD = "# What bao-backup backs up, to where, and when. Made by `bao-backup init`.\n" + SCHEMA_COMMENT
+_HEAD = "# What bao-backup backs up, where to, and when. Created by `bao-backup init`.\n" + SCHEMA_COMMENT
 #: The comment above each field of the document, by the beginning of its line.
 _COMMENTS = {
-    "  connection": "The servers. Name every node: a run finds the leader among them.",
+    "  connection": "List every node of the cluster: each backup finds the leader among them.",
     "    schedule": "Minute, hour, day of the month, month, day of the week. Or @daily, @every 6h.",
-    "    auth": "The login. A Secret is a folder below `secrets`, with one file for each key.",
+    "    auth": "The login. Each Secret is a folder in `secrets`, with one file per key.",
     "    target": "Where the backups go. The bucket or folder must exist.",
-    "    retention": "Keep the newest backup of so many days, weeks and months. Runs delete the others.",
+    "    retention": "Keep one backup for each of this many days, weeks and months. The others are deleted.",
 }
 
 
@@ -61,7 +61,7 @@ def target_fields(url: str, region: str) -> dict[str, Any]:
 def try_server(connection: ConnectionSpec) -> str:
     """Find the leader, and return a sentence about it. Raises ConfigurationError, LeaderError."""
     leader = connect(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))).find_leader()
-    return f"{leader.address} leads, version {leader.version or 'unknown'}"
+    return f"the leader is {leader.address}, version {leader.version or 'unknown'}"
 
 
 def try_target(url: str, credentials: Mapping[str, str]) -> str:
@@ -69,8 +69,8 @@ def try_target(url: str, credentials: Mapping[str, str]) -> str:
     target = parse_target_url(url)
     store = open_store(target, credentials)
     prefix = target.path_prefix.strip("/")
-    found = sum(1 for _ in store.list(prefix))
-    return f"{store.location}/{prefix}".rstrip("/") + f" answers, {count_in_words(found, 'object')} there"
+    objects = count_in_words(sum(1 for _ in store.list(prefix)), "object")
+    return f"{store.location}/{prefix}".rstrip("/") + f" is reachable, and has {objects}"
 
 
 def missing_keys(url: str, environment: Mapping[str, str]) -> tuple[str, ...]:

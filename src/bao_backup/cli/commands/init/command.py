@@ -46,10 +46,13 @@ Examples:
   bao-backup init
   BAO_ADDR=https://vault-0:8200 BAO_TOKEN=... bao-backup init \\
     --target s3://backups/team-a --non-interactive
-Tokens and keys go into files below `secrets`, which only you can read. What
-root writes into a service's folder, the service can read, too.
-Without questions, `--login approle` reads the files role_id and secret_id in
-secrets/openbao-approle; userpass and ldap read username and password.
+Tokens and keys are written to files in the folder `secrets`, which only you
+can read. If root writes them into a service's folder, that service can read
+them too.
+
+With --non-interactive, `--login approle` reads the files role_id and secret_id
+in secrets/openbao-approle. userpass and ldap read username and password in the
+same way.
 """
 
 
@@ -60,29 +63,66 @@ secrets/openbao-approle; userpass and ldap read username and password.
     type=click.Path(path_type=Path, dir_okay=False),
     default=Path("clusters.yaml"),
     show_default=True,
-    help="The document to write. It must not exist.",
+    help="Configuration file to create. It must not exist yet.",
 )
 @server_options()
 @click.option(
-    "--login", type=click.Choice(list(METHODS)), default="token", show_default=True, help="How runs log in."
+    "--login",
+    type=click.Choice(list(METHODS)),
+    default="token",
+    show_default=True,
+    help="Login method for backups.",
 )
-@click.option("--target", metavar="URL", help="Where backups go, as s3://BUCKET/PREFIX or a folder.")
-@click.option("--schedule", metavar="CRON", default="0 2 * * *", show_default=True, help="Cron schedule.")
+@click.option("--target", metavar="URL", help="Where to store backups: s3://BUCKET/PREFIX, or a folder.")
+@click.option(
+    "--schedule",
+    metavar="CRON",
+    default="0 2 * * *",
+    show_default=True,
+    help="Backup schedule, in cron format.",
+)
 @click.option(
     "--time-zone", metavar="NAME", default="UTC", show_default=True, help="Time zone of the schedule."
 )
-@click.option("--keep-daily", type=COUNT, metavar="N", default=7, show_default=True, help="Days to keep.")
-@click.option("--keep-weekly", type=COUNT, metavar="N", default=4, show_default=True, help="Weeks to keep.")
 @click.option(
-    "--keep-monthly", type=COUNT, metavar="N", default=12, show_default=True, help="Months to keep."
+    "--keep-daily",
+    type=COUNT,
+    metavar="N",
+    default=7,
+    show_default=True,
+    help="Number of daily backups to keep.",
 )
 @click.option(
-    "--min-keep", type=COUNT, metavar="N", default=5, show_default=True, help="Newest backups to keep."
+    "--keep-weekly",
+    type=COUNT,
+    metavar="N",
+    default=4,
+    show_default=True,
+    help="Number of weekly backups to keep.",
 )
 @click.option(
-    "--notify", multiple=True, metavar="[NAME=]URL", help="Who is told when backups fail. Repeatable."
+    "--keep-monthly",
+    type=COUNT,
+    metavar="N",
+    default=12,
+    show_default=True,
+    help="Number of monthly backups to keep.",
 )
-@click.option("--non-interactive", is_flag=True, help="Ask no questions. Fail if an answer is missing.")
+@click.option(
+    "--min-keep",
+    type=COUNT,
+    metavar="N",
+    default=5,
+    show_default=True,
+    help="Always keep the newest N backups.",
+)
+@click.option(
+    "--notify",
+    multiple=True,
+    metavar="[NAME=]URL",
+    help="Webhook, chat or mail URL to notify when backups fail. Repeatable.",
+)
+@click.option("--non-interactive", is_flag=True, help="Do not prompt, and fail if an answer is missing.")
 def init_command(
     *,
     file: Path,
@@ -95,14 +135,14 @@ def init_command(
     non_interactive: bool,
     **keep: int,
 ) -> None:
-    """Write a first configuration. Each answer is tested at once.
+    """Create a configuration by answering a few questions. Each answer is tested right away.
 
-    It asks for server, login, target, schedule, retention and who is told of failures. Secrets are not shown
-    while you type them.
+    The questions cover the server, login, target, schedule, retention and notifications. Secrets are not
+    echoed.
     """
     if file.exists():
         raise ConfigurationError(
-            DOING, f"{file} exists", hint="choose another --file, or edit the existing one"
+            DOING, f"{file} already exists", hint="edit that file, or choose another --file"
         )
     next_slots("@daily", time_zone)  # no question can correct the zone, so it fails before the first one
     ask = Questions(interactive=not non_interactive and is_terminal())
@@ -124,7 +164,7 @@ def init_command(
     document = parse_cluster(yaml.safe_load(text), strict=True)
     if receivers := ask_receivers(notify, interactive=ask.interactive):
         files.add_secret(secrets / SECRET, receivers)
-        print_message(f"serve sends notifications; in cron, add --notify-file {secrets / SECRET}")
+        print_message(f"serve will send notifications; for cron jobs, add --notify-file {secrets / SECRET}")
     if not secrets.exists():
         files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
@@ -132,7 +172,7 @@ def init_command(
     write_out(str(file))
     if method is AuthMethod.TOKEN:
         token_file = secrets / auth.secret / "token"
-        print_message(f"the token is now in {token_file}: replace it by a least-privilege login")
+        print_message(f"saved the token in {token_file}; replace it with a least-privilege login")
     _print_next_steps(document, file)
 
 
@@ -169,7 +209,8 @@ def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Pat
         files.add_secret(secrets / secret, keys)
     elif of_shell and not url.startswith("file:"):
         print_message(
-            "the store's keys stay in the environment: each command and `serve` needs them there, too"
+            "the store's credentials were not saved: every command, including serve, needs them in its"
+            " environment"
         )
     return target
 
@@ -177,8 +218,8 @@ def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Pat
 def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
     """The fields of the retention policy. Without any, no backup is deleted."""
     retention, kept = {}, []
-    for rule, period in (("daily", "day"), ("weekly", "week"), ("monthly", "month")):
-        if count := ask.count(f"Keep one backup a {period}, for how many {period}s", given[f"keep_{rule}"]):
+    for rule in ("daily", "weekly", "monthly"):
+        if count := ask.count(f"Number of {rule} backups to keep", given[f"keep_{rule}"]):
             retention[f"keep{rule.title()}"] = count
             kept.append(f"{count} {rule}")
     # By periods alone, a backup after an accident would delete that day's backup from before it.
@@ -186,20 +227,20 @@ def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
         retention["minKeep"] = newest
         kept.insert(0, f"the newest {newest}")
     print_message(
-        f"runs keep {', '.join(kept)} backups, and delete the others" if kept else "runs keep all backups"
+        f"keeping {', '.join(kept)} backups; the others will be deleted" if kept else "keeping all backups"
     )
     return retention
 
 
 def _print_next_steps(document: OpenBaoCluster, file: Path) -> None:
     policy = to_hcl(rules(request_of_document(document, Purpose.BACKUP, Accounts("", ""))))
-    print_message("this policy is all that the login needs:")
+    print_message("the login needs only this policy:")
     for line in ("", *policy.splitlines(), ""):
         print_message(f"  {line}".rstrip())
     config = f"--config {shlex.quote(str(file))}"
-    print_message(f"next: bao-backup policy {config}   # commands for this policy, and the store's")
-    print_message(f"      bao-backup check {config}    # tries everything, and stores no backup")
-    print_message(f"      bao-backup backup {config}   # the first backup")
-    print_message(f"      bao-backup serve {config}    # from now on, by the schedule")
-    print_message("to leave out --config in this shell:")
+    print_message(f"next: bao-backup policy {config}   # print the setup for the server and the store")
+    print_message(f"      bao-backup check {config}    # test everything, without storing a backup")
+    print_message(f"      bao-backup backup {config}   # take the first backup")
+    print_message(f"      bao-backup serve {config}    # run the schedule")
+    print_message("to omit --config in this shell:")
     print_message(f"      export BAO_BACKUP_CONFIG={shlex.quote(str(file.absolute()))}")

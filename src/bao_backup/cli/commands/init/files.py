@@ -30,8 +30,9 @@ class NewFiles:
         except OSError as error:
             raise _failed(f"read {file}", error) from error
         if not same:
-            hint = "remove it, or choose a --file in another folder"
-            raise ConfigurationError(f"write {file}", "it exists, and holds something else", hint=hint)
+            hint = "remove the file, or choose a --file in another folder"
+            why = "the file already exists with different content"
+            raise ConfigurationError(f"write {file}", why, hint=hint)
         self._files[file] = text, mode
 
     def add_secret(self, folder: Path, values: Mapping[str, str]) -> None:

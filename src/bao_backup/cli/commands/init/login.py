@@ -52,8 +52,8 @@ class LoginQuestion:
         """Log in by this method, and return a sentence about it. Raises ConfigurationError, LoginError."""
         if name not in METHODS:
             # The answer is not repeated: somebody may have pasted a token.
-            hint = f"choose one of {', '.join(METHODS)}; write any other into spec.backup.auth afterwards"
-            raise ConfigurationError(DOING, "init does not know this login method", hint=hint)
+            hint = f"choose one of {', '.join(METHODS)}; set any other method in spec.backup.auth afterwards"
+            raise ConfigurationError(DOING, "init does not support this login method", hint=hint)
         method = AuthMethod(name)
         folder = self._secrets / secret_of(method)
         self.credentials = {}
@@ -62,7 +62,9 @@ class LoginQuestion:
         elif self._ask.interactive and not (folder / METHODS[name][0]).exists():
             self.credentials = {key: self._ask.secret(f"Login: {key}") for key in METHODS[name]}
         else:
-            print_message(f"reading the login from {folder}; on a terminal, init asks if that is empty")
+            print_message(
+                f"reading the login from {folder}; at a terminal, init prompts for it if that folder is empty"
+            )
             return self._log_in(method, folder)
         # Logins read files, and nothing is written beside the document until every answer works.
         with tempfile.TemporaryDirectory() as private:
@@ -106,7 +108,7 @@ class LoginQuestion:
 def _advise(rights: Capabilities) -> str:
     """What the login still needs for a backup. Empty if it may read snapshots."""
     if rights is None:
-        return "its permissions cannot be read: bao-backup check shows whether it can back up"
+        return "cannot read its permissions: bao-backup check shows whether it can take snapshots"
     if rights[SNAPSHOT_PATH] & {"read", "root"}:
         return ""
-    return "it needs the policy that is printed at the end, and must be of the root namespace"
+    return "it needs the policy printed below, and must belong to the root namespace"

@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Any
 
 import click
 
+from bao_backup.cli.help.options import with_plain_range
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.terminal.output import print_message
+from bao_backup.terminal.output import print_error, print_message
 
-DOING = "write a first configuration"
-COUNT = click.IntRange(0, 10_000)
+DOING = "create a configuration"
+COUNT: click.ParamType[Any] = click.IntRange(0, 10_000)
+
+
+def _parse_count(text: str) -> int:
+    try:
+        return int(COUNT.convert(text, None, None))
+    except click.BadParameter as error:
+        raise click.BadParameter(with_plain_range(error.message, COUNT)) from error
 
 
 class Questions:
@@ -26,7 +35,7 @@ class Questions:
             return given
         if not self.interactive:
             raise ConfigurationError(
-                DOING, f"{option} is missing", hint="give it, or run the command on a terminal"
+                DOING, f"{option} is missing", hint=f"pass {option}, or run init interactively at a terminal"
             )
         return self._prompt(question, default=default or "")
 
@@ -36,7 +45,10 @@ class Questions:
 
     def count(self, question: str, given: int) -> int:
         """A number of backups to keep. `given` is the default of the question."""
-        return click.prompt(question, default=given, type=COUNT, err=True) if self.interactive else given
+        if not self.interactive:
+            return given
+        count: int = click.prompt(question, default=given, value_proc=_parse_count, err=True)
+        return count
 
     def _prompt(self, question: str, *, default: str = "", hidden: bool = False) -> str:
         while True:
@@ -45,7 +57,7 @@ class Questions:
             )
             if text.strip():
                 return text.strip()
-            print_message("the answer is empty; Ctrl-C ends the command")
+            print_message("enter an answer, or press Ctrl-C to quit")
 
     def until_tried(
         self,
@@ -69,7 +81,7 @@ class Questions:
             except BaoBackupError as error:
                 if not self.interactive:
                     raise
-                print_message(f"{error.reason}: {error.message}")
+                print_error(error)
                 given, proposal = None, proposal if keep_offer or text != proposal else None
             else:
                 return text

@@ -55,7 +55,9 @@ def check(manager: ManagerSelection, cluster: str | None) -> CheckReport:
             except KubernetesDeniedError as error:
                 served = f"served in {' and '.join(groups)}; " if what == "crd" else ""
                 lines.append(
-                    not_permitted(what, f"{served}{error.why}", "ask with an administrator's kubeconfig")
+                    not_permitted(
+                        what, f"{served}{error.why}", "run the check with an administrator's kubeconfig"
+                    )
                 )
         return lines + await _manager(api, manager, namespace, name) + await _documents(api, namespace, name)
 
@@ -97,12 +99,12 @@ async def _documents(api: KubernetesApi, namespace: str, name: str) -> list[Chec
     try:
         found = [await find_cluster(api, namespace, name)] if name else await list_clusters(api, namespace)
     except KubernetesMissingError:
-        doing, hint = f"check {namespace}/{name}", "kubectl get baoc -A lists all clusters"
+        doing, hint = f"check {namespace}/{name}", "list the clusters with kubectl get baoc -A"
         return [failed("cluster", ConfigurationError(doing, "the cluster does not exist", hint=hint))]
     except KubernetesDeniedError as error:
         return [failed("cluster", error)]
     lines = [line for cached in sorted(found) for line in _lines_of(cached)]
-    return lines or [skipped("cluster", "there is no OpenBaoCluster")]
+    return lines or [skipped("cluster", "no OpenBaoCluster was found")]
 
 
 def _lines_of(cached: CachedCluster) -> list[CheckLine]:

@@ -36,7 +36,7 @@ def local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
     if manager_runs(state):
         own = (*unattended(clusters, now), *PublishedFindings(state).read())
     else:
-        own = (manager_down(written, f"no manager runs with {state}"),)
+        own = (manager_down(written, f"no manager is running with the state directory {state}"),)
     # The database has the complaints, too: also of a manager that is down, or of an earlier release.
     findings = {(each.code, each.subject): each for each in (*file_findings(complaints, written), *own)}
     return Fleet(at=now, clusters=clusters, findings=worst_first(findings.values()))

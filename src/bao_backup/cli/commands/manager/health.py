@@ -51,7 +51,7 @@ Examples:
 Exit codes:
   0 OK    1 warning    2 critical    3 unknown, or wrong usage
 """
-_USAGE = "use bao-backup health"
+_USAGE = "run bao-backup health"
 
 
 class Verdict(IntEnum):
@@ -112,21 +112,21 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
 @click.option(
     "--max-age",
     metavar="DURATION",
-    help="Ask no manager, only the targets: a good backup must be at most this old, e.g. 26h. Default with"
-    " --config: what the document's objective or schedule allows.",
+    help="Maximum age of the newest good backup, e.g. 26h. Checks the targets instead of the manager."
+    " Default with --config: what the document's objective or schedule allows.",
 )
 @click.option(
     "--retired",
     multiple=True,
     metavar="[NAMESPACE/]NAME",
-    help="When targets are asked: expect no backups of this renamed or shut down cluster. Repeatable.",
+    help="When checking targets, ignore this renamed or decommissioned cluster. Repeatable.",
 )
 @click.option(
     "--timeout",
     type=Seconds(min=0, min_open=True),
     default=25,
     metavar="DURATION",
-    help="Answer UNKNOWN after this time, before the monitor kills its plugin. Default: 25s.",
+    help="Report UNKNOWN after this time, before the monitoring system kills the check. Default: 25s.",
 )
 @state_option()
 @manager_options
@@ -146,12 +146,14 @@ def health_command(
     source: ClusterSelection,
     output: str,
 ) -> int:
-    """Say in one line whether all clusters are backed up, for monitoring and cron.
+    """Print one line that says whether all clusters are backed up, for monitoring and cron.
 
-    It asks the manager, and a manager that does not run is critical. With --max-age or --config it asks only
-    the targets. There, a backup does not count if it is recorded as damaged, lacks its receipt, or is dated
-    in the future. A fallback target's backup counts. A target that fails, or lacks a copy that is due, is a
-    warning.
+    By default, the command asks the manager (serve or the operator). If the manager is not running, the
+    result is critical.
+
+    With --config or --max-age, it checks the targets directly. A backup then does not count if it is marked
+    as damaged, has no receipt, or is dated in the future. A backup in a fallback target counts. A target that
+    fails, or that lacks a copy which is due, causes a warning.
     """
     now = datetime.now(UTC)
     try:
@@ -159,8 +161,8 @@ def health_command(
         of_manager, clusters, unchecked = within(timeout, ask)
     except TimeoutError as error:
         whom = "the manager" if _asks_manager(max_age, source) else "the target"
-        hint = f"check that {whom} answers, or raise --timeout"
-        raise DeadlineError(f"ask {whom}", f"no answer within {timeout:g} s", hint=hint) from error
+        hint = f"check that {whom} is reachable, or raise --timeout"
+        raise DeadlineError(f"query {whom}", f"no response within {timeout:g} s", hint=hint) from error
     asks_manager = _asks_manager(max_age, source)
     complete = completer_for(state, manager) if asks_manager else RemedyCompleter.of_command(source.config)
     clusters = [
@@ -172,7 +174,7 @@ def health_command(
     verdict = _VERDICTS[worst_of(finding for _, finding in named)]
     if not clusters and verdict is not Verdict.CRITICAL:
         hint = "check --cluster, --namespace and --retired, and that the documents exist"
-        raise ConfigurationError("judge the backups", "no cluster was found", hint=hint)
+        raise ConfigurationError("check the backups", "no cluster was found", hint=hint)
     words = _describe_findings(named) if named else _describe_healthy(clusters, now)
     if unchecked:
         words = f"{words}; not checked: {unchecked}"
@@ -200,7 +202,10 @@ def _ask(
     of_manager, unchecked = tuple[Finding, ...](), ""
     if not _asks_manager(max_age, source):
         option = "--config" if max_age is None else "--max-age"
-        _refuse(("state", "kubernetes", "kubeconfig", "kube_context"), f"{option} asks no manager")
+        _refuse(
+            ("state", "kubernetes", "kubeconfig", "kube_context"),
+            f"{option} checks the targets, so it cannot be combined with options that select a manager",
+        )
         age = None if max_age is None else _parse_age(max_age)
         clusters = _ask_target(source, namespaces, retired, age, now, timeout)
     else:
@@ -250,13 +255,13 @@ def _refuse(names: Sequence[str], why: str) -> None:
     """Refuse these options on the command line. Their variables may be meant for other commands."""
     given_as = click.get_current_context().get_parameter_source
     if any(given_as(name) is ParameterSource.COMMANDLINE for name in names):
-        raise ConfigurationError(_USAGE, why, hint="bao-backup health --help shows how it is used")
+        raise ConfigurationError(_USAGE, why, hint="see bao-backup health --help")
 
 
 def _parse_age(text: str) -> timedelta:
     age = parse_duration(text)
     if age <= timedelta():
-        raise ConfigurationError(_USAGE, "--max-age must be more than 0", hint="give a duration such as 26h")
+        raise ConfigurationError(_USAGE, "--max-age must be more than 0", hint="pass a duration such as 26h")
     return age
 
 

@@ -196,7 +196,7 @@ def _ask_all(
             call.raise_its_error()
         else:
             queue.clear()
-    why, hint = f"no answer within {seconds:g} s", "check the store, or raise --timeout"
+    why, hint = f"no response within {seconds:g} s", "check the store, or raise --timeout"
     return {
         place: answers.get(place) or StorageUnreachableError(f"list the target {place[1]}", why, hint=hint)
         for place in questions

@@ -121,7 +121,7 @@ async def _why_not_started(api: KubernetesApi, cluster: CachedCluster, helm_opti
     fleet = await read_manager_of(api, cluster, datetime.now(UTC), helm_options)
     known = [f"{finding.message}; {finding.remedy}" for finding in fleet.findings]
     known += [f"not checked: {doubt}" for _, doubt in fleet.unchecked]
-    return known[0] if known else f"a manager runs: read its log; {ROLE_REMEDY}"
+    return known[0] if known else f"a manager is running: check its log; {ROLE_REMEDY}"
 
 
 def trigger(
@@ -136,7 +136,7 @@ def trigger(
         try:
             request = _Request(api, await find_named(api, cluster, print_message), printer, manager)
         except KubernetesMissingError as error:
-            hint = "kubectl get baoc -A lists all clusters"
+            hint = "list the clusters with kubectl get baoc -A"
             raise ConfigurationError(f"trigger {cluster}", "the cluster does not exist", hint=hint) from error
         await request.make("the manager will start it")
         return 0 if timeout is None else await request.wait(timeout)
@@ -202,7 +202,7 @@ class _Request:
             reason = status.last_failure_reason
             return printer.failed(request, reason, status.last_failure_message, exit_code_of(reason))
         if state is RequestState.LOST:
-            await self.make(f"other requests or runs have taken the place of {request}")
+            await self.make(f"another request or run replaced {request}")
         elif run is None:
             self._why = self._why or f"no manager has started it: {await self._why_unseen()}"
             printer.waiting(request, waiting)
@@ -219,7 +219,7 @@ class _Request:
         if not self._unseen and time.monotonic() - self._requested_at > UNSEEN_SECONDS:
             self._unseen = await _why_not_started(self._api, self._cluster, self._manager.helm_options)
             print_message(f"no manager has started {self._value} yet: {self._unseen}")
-        return self._unseen or "check that a manager runs"
+        return self._unseen or "check that a manager is running"
 
     async def _beat(self) -> None:
         for number in count():

@@ -37,7 +37,7 @@ class RequestPrinter:
         """Why no run starts, once for each reason: the wait can take an hour."""
         if waiting is not None and waiting.reason not in self._reasons:
             self._reasons.add(waiting.reason)
-            print_message(one_line(f"{request} waits: {waiting.reason}: {waiting.message}"))
+            print_message(one_line(f"{request} is waiting: {waiting.reason}: {waiting.message}"))
 
     def running(self, request: str, run: str, state: str) -> None:
         """What the run of a gate does, once for each state."""
@@ -47,11 +47,11 @@ class RequestPrinter:
 
     def timed_out(self, request: str, seconds: float, why: str) -> DeadlineError:
         """The error at the end of the wait. `why` may be empty."""
-        hint = "the request ends with this command: run it again before you upgrade"
+        hint = "the request was cancelled; run the command again before you upgrade"
         return DeadlineError(
             f"wait for {request}",
-            "; ".join(filter(None, (f"it was not done after {seconds:g} s", why))),
-            hint=hint if self.is_gate else "the run continues",
+            "; ".join(filter(None, (f"timed out after {seconds:g} s", why))),
+            hint=hint if self.is_gate else "the request stays active; follow it with bao-backup status",
         )
 
     def succeeded(self, request: str, key: str) -> int:

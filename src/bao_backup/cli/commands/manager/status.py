@@ -102,7 +102,7 @@ class _Report(NamedTuple):
 @click.option(
     "--namespace", "namespaces", multiple=True, metavar="NAME", help="Only this namespace. Repeatable."
 )
-@click.option("--watch", "-w", is_flag=True, help="Keep it up to date until Ctrl-C. A pipe gets each change.")
+@click.option("--watch", "-w", is_flag=True, help="Keep updating until Ctrl-C. In a pipe, print each change.")
 def status_command(
     *,
     state: Path,
@@ -112,10 +112,12 @@ def status_command(
     namespaces: tuple[str, ...],
     watch: bool,
 ) -> None:
-    """Show the state of all clusters: last backup, next backup, and findings with their remedies.
+    """Show the last and next backup of each cluster, and any problems with their remedies.
 
-    On Kubernetes, also show unfinished restores, and those that ended within a week. Findings do not change
-    the exit code: `bao-backup health` is for that.
+    The state comes from the manager: serve, or the operator with --kubernetes. On Kubernetes, restores that
+    are in progress or ended in the last week are shown too.
+
+    Problems do not change the exit code. For monitoring, use `bao-backup health`.
     """
 
     def look() -> _Report:
@@ -297,7 +299,7 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
         "Blocked": f"{status.waiting.reason}: {status.waiting.message}" if status.waiting else "",
         "Removed": "its document was removed",
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
-        "Waiting": "for the first slot; `list` also shows backups made by hand",
+        "Waiting": "for the first scheduled backup; `list` also shows manual backups",
     }.get(state, "")
     why = [f"{each.code}: {each.message}" for each in findings]
     if activity and not any(activity in each for each in why):

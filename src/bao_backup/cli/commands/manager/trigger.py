@@ -44,13 +44,13 @@ Examples:
 @verbose_option
 @click.argument("cluster", metavar="[NAMESPACE/]NAME")
 @class_option
-@click.option("--wait", is_flag=True, help="Wait for the end of the run, and exit with the run's exit code.")
+@click.option("--wait", is_flag=True, help="Wait for the backup to finish, and exit with its exit code.")
 @click.option(
     "--timeout",
     type=Seconds(1),
     default=3600.0,
     show_default=True,
-    help="How long to wait: a duration, such as 30s or 2m.",
+    help="Time limit for --wait, e.g. 30s or 2m.",
 )
 @output_option
 def trigger_command(
@@ -63,10 +63,10 @@ def trigger_command(
     timeout: float,
     output: str,
 ) -> int:
-    """Start a backup of a cluster now, even if its schedule is suspended.
+    """Ask serve or the operator to back up a cluster now, even if its schedule is suspended.
 
-    With --wait, the exit code is 0 only if a backup that began after this request is stored.
-    With --class pre-upgrade and --wait, the request ends with this command.
+    With --wait, the exit code is 0 only if a backup that started after this request was stored. With --class
+    pre-upgrade and --wait, the request is cancelled when this command exits.
     """
     printer = RequestPrinter(output, waits=wait, trigger=trigger)
     if manager is not None:
@@ -78,7 +78,7 @@ def trigger_command(
         if not manager_runs(state):
             raise ConfigurationError(
                 f"trigger {cluster}",
-                f"no manager runs with {state}",
+                f"no manager is running with the state directory {state}",
                 hint="start bao-backup serve, or use bao-backup backup",
             )
         request = TriggerRequests(database).ask(row.uid, trigger, gate if printer.is_gate else None)
@@ -87,7 +87,7 @@ def trigger_command(
         now = datetime.now(UTC).isoformat(timespec="seconds")
         message = f"{request} by {current_user()}"
         Events(database).add(row.uid, EventRow(now, "BackupRequested", message, warning=False))
-        printer.requested(request, "the manager starts it within a second")
+        printer.requested(request, "the manager will start it within a second")
         if not wait:
             return 0
         result = _wait(database, row.uid, request, timeout, printer)
@@ -103,8 +103,9 @@ def _find(database: Database, cluster: str) -> ClusterRow:
     for row in rows:
         if (row.namespace, row.name) == (namespace or "default", name):
             return row
-    known = ", ".join(f"{row.namespace}/{row.name}" for row in rows) or "no cluster"
-    raise ConfigurationError(f"trigger {cluster}", f"the manager knows {known}", hint="name one of them")
+    known = ", ".join(f"{row.namespace}/{row.name}" for row in rows)
+    hint = f"choose one of {known}" if known else "add its document to the manager's configuration"
+    raise ConfigurationError(f"trigger {cluster}", "the manager has no such cluster", hint=hint)
 
 
 def _wait(database: Database, uid: str, request: str, timeout: float, printer: RequestPrinter) -> Result:
@@ -115,7 +116,7 @@ def _wait(database: Database, uid: str, request: str, timeout: float, printer: R
         row = TriggerRequests(database).get(uid, request)
         if row is None:
             raise ConfigurationError(
-                f"wait for {request}", "it was dropped: the cluster's document was removed"
+                f"wait for {request}", "the request was dropped because the cluster's document was removed"
             )
         if row.result is not None:
             return row.result
