@@ -46,7 +46,7 @@ def test_a_table_for_people(command: Command, world: World) -> None:
     answer = command("check", "--quiet")
     assert answer.code == 3
     lines = answer.out.splitlines()
-    assert lines[0].split() == ["LINE", "STATE", "WHAT"]
+    assert lines[0].split() == ["CHECK", "STATE", "DETAILS"]
     (number,) = (number for number, line in enumerate(lines) if line.startswith("leader "))
     assert "connection refused" in lines[number]
     assert lines[number + 1].strip().startswith("-> check that the cluster is running and unsealed")
@@ -64,7 +64,7 @@ def test_a_wrong_token(command: Command, world: World, server: DevelopmentServer
     (login,) = (line["words"] for line in answer.json["lines"] if line["name"] == "login")
     assert "accepts" not in login  # a token is not asked about until it is used
     assert "hvs.nobody" not in answer.out + answer.err
-    assert answer.err.splitlines()[-1].startswith("next, for snapshot: use another token")
+    assert answer.err.splitlines()[-1].startswith("to fix snapshot: use another token")
 
 
 def test_no_secret(command: Command, world: World, server: DevelopmentServer) -> None:
@@ -178,7 +178,7 @@ def test_a_signal_while_it_waits(world: World, tmp_path: Path) -> None:
     process.send_signal(signal.SIGTERM)
     out, err = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 7, err
-    assert out.startswith("LINE")
+    assert out.startswith("CHECK")
     result = decode_result(file.read_bytes())
     assert result is not None
     assert (result.reason, result.exit_code) == ("Interrupted", 7)
@@ -205,6 +205,6 @@ def test_kubernetes_or_this_machine(command: Command, monkeypatch: pytest.Monkey
     """Both as options are an error. The variable that other commands read changes no check of a server."""
     both = command("check", "--kubernetes")
     assert (both.code, both.out) == (1, "")
-    assert "--config belongs to a check of server and store" in both.complaint
+    assert "--config is for checking the server and the store" in both.complaint
     monkeypatch.setenv("BAO_BACKUP_KUBERNETES", "true")
     assert states(command("check", "--output", "json").json)["snapshot"] == "Passed"

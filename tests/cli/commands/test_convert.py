@@ -65,7 +65,7 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
     secret.write_text("another\n")
     answer = command("convert", "old.toml", "--file", "newer.yaml", config=None)
     assert (answer.code, secret.read_text()) == (1, "another\n")
-    assert "it exists, and has another content" in answer.complaint
+    assert "already exists with different content" in answer.complaint
 
 
 def test_each_note_marks_its_line(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -77,7 +77,7 @@ def test_each_note_marks_its_line(command: Command, world: World, monkeypatch: p
     answer = command("convert", "old.yaml", "--file", NEW, config=None)
     text = (world.folder / NEW).read_text()
     assert (answer.code, text.count("prod.example"), "test.example" in text) == (0, 1, False)
-    assert f"{NEW} does not work yet" in answer.err
+    assert f"{NEW} is incomplete" in answer.err
     assert (
         text.count("fill in")
         == text.count("fill in spec.backup.secondaryTargets[0].target.endpoint\n        endpoint: <FILL IN>")

@@ -146,7 +146,7 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
         assert TRIGGER not in site.cluster("late")["metadata"]["annotations"]
         for name in ("late", "killed"):
             site.set_status({"operationLock": None}, name)
-        assert any(" waits for the run backup-running-" in line for line in running.stderr)
+        assert any(" is waiting for the run backup-running-" in line for line in running.stderr)
         running.kill()
         site.until_told("BackupRequestEnded", "killed")
         assert site.until_settled("running")["lastFailureReason"] == "GateEnded"

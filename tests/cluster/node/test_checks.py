@@ -130,7 +130,7 @@ def test_a_failed_backup_stops_a_helm_upgrade(site: NodeSite, operator_image: st
         assert receipt["trigger"] == "PreUpgrade"
         assert f"{site.namespace}/openbao/pre-upgrade-" in receipt["key"]
         assert receipt["key"] in done.printed
-        assert " waits for the run " in done.printed
+        assert " is waiting for the run " in done.printed
         assert "logs job/" not in done.printed, "the page's Role may read the run's log"
 
         site.change("openbao", {"spec": {"backup": {"auth": {"role": "nobody"}}}})

@@ -57,16 +57,17 @@ if TYPE_CHECKING:
 
 EPILOG = """\b
 Examples:
+  bao-backup backup --config clusters.yaml
   bao-backup backup --target s3://backups/team-a
   bao-backup backup --config clusters.yaml --cluster default/vault
-  bao-backup backup --config clusters.yaml --output json
   bao-backup backup --config clusters.yaml --class pre-upgrade
 With --target, the server is BAO_ADDR (or VAULT_ADDR), and the token is
-BAO_TOKEN or that of `bao login`. Without --config and --target, the
-variables of a Job configure the run.
-A server that demands a client certificate is shown that of BAO_CLIENT_CERT
-and BAO_CLIENT_KEY.
-With --output json, a failed run prints its result, too.
+BAO_TOKEN or the one saved by `bao login`. If the server requires a client
+certificate, set BAO_CLIENT_CERT and BAO_CLIENT_KEY.
+
+In a Kubernetes Job, the operator passes the settings in the environment, so
+neither --config nor --target is needed. With --output json, a failed run also
+prints its result.
 """
 
 
@@ -79,8 +80,8 @@ With --output json, a failed run prints its result, too.
 @quiet_option
 @result_option
 @state_option(
-    "State directory of the manager. While a restore holds the cluster's lock there, --config starts no"
-    " backup."
+    "State directory of `serve`. With --config, no backup starts while a restore has locked the cluster"
+    " there."
 )
 @wait_option
 @announced("backup")
@@ -98,9 +99,9 @@ def backup_command(  # noqa: PLR0913 - one for each option
     state: Path,
     wait: str | None,
 ) -> int:
-    """Back up one cluster once: read a snapshot, verify it, store it, and apply the retention policy.
+    """Back up a cluster now: take a snapshot, verify it, store it, and apply the retention policy.
 
-    Only a complete backup becomes visible in the store. SIGTERM ends the run cleanly.
+    A backup appears in the store only when it is complete. SIGTERM stops the run cleanly.
     """
     hold_own_claim()
     by_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
@@ -162,8 +163,8 @@ def _of_class(settings: RunSettings, trigger: Trigger) -> RunSettings:
     if trigger is Trigger.MANUAL:
         return settings
     if settings.key:
-        why = "the variables of this run name its key already"
-        raise ConfigurationError("use --class", why, hint="give --config or --target, or leave --class out")
+        why = "the environment of this run already sets the backup's key"
+        raise ConfigurationError("use --class", why, hint="pass --config or --target, or omit --class")
     return replace(settings, trigger=trigger, kind=kind_of_trigger(trigger))
 
 
@@ -182,15 +183,15 @@ def _refuse_during_restore(settings: RunSettings, state: Path, *, by_default: bo
         print_message(f"warning: cannot check whether a restore into the cluster is running: {error.why}")
         return
     if who:
-        doing, why = f"back up {settings.namespace}/{settings.name}", f"{who} restores into it"
-        raise ConfigurationError(doing, why, hint="wait until the restore has ended")
+        doing, why = f"back up {settings.namespace}/{settings.name}", f"{who} is restoring the cluster"
+        raise ConfigurationError(doing, why, hint="wait until the restore has finished")
 
 
 def _who_restores(state: Path, ask: Callable[[], str]) -> str:
     try:
         return within(FILE_SECONDS, ask)
     except TimeoutError as error:
-        hint = "check that its disk answers"
+        hint = "check that the disk or network share is responding"
         raise ConfigurationError(f"read the state in {state}", str(error.strerror), hint=hint) from error
 
 

@@ -159,7 +159,7 @@ def _means_kubernetes(source: ClusterSelection) -> bool:
     if not typed & _OF_KUBERNETES:
         return source.config is None and source.target is None and VARIABLE not in os.environ
     if others := sorted(typed & _OF_THIS_MACHINE):
-        why = f"--{others[0]} belongs to a check of server and store, and --kubernetes only reads documents"
+        why = f"--{others[0]} is for checking the server and the store, but --kubernetes only reads documents"
         raise ConfigurationError("run the check", why, hint="omit one of the two options")
     return True
 
@@ -170,7 +170,7 @@ def _sum_up(report: CheckReport) -> None:
     shown = (state for state in LineState if counts[state] or state is not LineState.WARNING)
     print_message(", ".join(f"{counts[state]} {named.get(state, state.lower())}" for state in shown))
     for line in report.failed[:1]:
-        print_message(f"next, for {line.name}: {line.remedy}")
+        print_message(f"to fix {line.name}: {line.remedy}")
 
 
 def _warn_of_unreadable_files(source: ClusterSelection) -> None:
@@ -223,7 +223,7 @@ def _show(report: CheckReport, output: str) -> None:
             _CheckJson(namespace=report.namespace, name=report.name, exit_code=report.exit_code, lines=lines)
         )
         return
-    print_table(("LINE", "STATE", "WHAT"), _rows(report), text="WHAT")
+    print_table(("CHECK", "STATE", "DETAILS"), _rows(report), text="DETAILS")
 
 
 def _rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:

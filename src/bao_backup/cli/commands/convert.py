@@ -33,11 +33,11 @@ Examples:
   bao-backup convert daily.json --address https://vault-0.example:8200
   bao-backup convert /etc/vault.d/snapshots.yaml --name production
   helm get values openbao -o yaml | bao-backup convert -
-Secrets go into files below `secrets`, which only you can read. On Kubernetes,
-create each Secret from its folder: kubectl create secret generic NAME
---from-file secrets/NAME.
+Secrets are written to files in the folder `secrets`, which only you can read.
+On Kubernetes, create each Secret from its folder:
+  kubectl create secret generic NAME --from-file secrets/NAME
 """
-_HEAD = "# Made by `bao-backup convert` from {old}. `bao-backup check` tries everything.\n" + SCHEMA_COMMENT
+_HEAD = "# Created by `bao-backup convert` from {old}. Test it with `bao-backup check`.\n" + SCHEMA_COMMENT
 
 
 @click.command("convert", epilog=EPILOG)
@@ -48,22 +48,25 @@ _HEAD = "# Made by `bao-backup convert` from {old}. `bao-backup check` tries eve
     type=click.Path(path_type=Path, dir_okay=False),
     default=Path("clusters.yaml"),
     show_default=True,
-    help="File for the documents. It must not exist.",
+    help="Configuration file to create. It must not exist yet.",
 )
-@click.option("--name", default="vault", show_default=True, help="Name of the cluster in the documents.")
+@click.option(
+    "--name", default="vault", show_default=True, help="Name of the cluster in the new configuration."
+)
 @click.option(
     "--address",
     "addresses",
     metavar="URL",
     multiple=True,
-    help="A server. Repeatable. Default: those in the configuration; if it has none, BAO_ADDR.",
+    help="Server address. Repeatable. Default: the addresses in CONFIGURATION, or else BAO_ADDR.",
 )
 def convert_command(*, configuration: Path, file: Path, name: str, addresses: tuple[str, ...]) -> None:
-    """Turn the CONFIGURATION of another backup tool into documents.
+    """Convert the configuration of another backup tool into a bao-backup configuration.
 
-    CONFIGURATION is an automated snapshot of Vault Enterprise, the file of vault-raft-snapshot-agent or
-    vault_raft_snapshot_agent, or the Helm values of the former or of OpenBao's snapshotAgent. Whatever cannot
-    be carried over is named, and marked with CHECK in the documents.
+    CONFIGURATION is a file, or - for standard input. It can be a Vault Enterprise automated snapshot
+    configuration, the configuration file of vault-raft-snapshot-agent or vault_raft_snapshot_agent, or the
+    Helm values of vault-raft-snapshot-agent or of OpenBao's snapshotAgent. Settings that cannot be converted
+    are reported, and marked with CHECK in the new file.
     """
     check_new_file(file, overwrite=False)
     for address in addresses:
@@ -79,7 +82,7 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     for note in conversion.notes:
         print_message(one_line(note))
     if conversion.incomplete:
-        print_message(f"warning: {file} does not work yet: complete the lines below the comments CHECK")
+        print_message(f"warning: {file} is incomplete: fill in the lines that are marked with CHECK")
     for document in conversion.documents:
         with suppress(DocumentError):  # its problems are among the notes
             print_message(_destination_of(parse_cluster(document, strict=True)))
@@ -119,11 +122,11 @@ def _read(configuration: Path) -> Mapping[str, Any]:
         except LimitError as error:
             raise ConfigurationError(doing, str(error), hint="check that it is the right file") from error
         except ValueError as error:
-            raise ConfigurationError(doing, "it is not TOML") from error
+            raise ConfigurationError(doing, "the file is not valid TOML") from error
     documents = read_documents(configuration)
     if len(documents) != 1:
-        why = f"expected one configuration in {configuration}, and there are {len(documents)}"
-        raise ConfigurationError(DOING, why, hint="name a file with one")
+        why = f"expected one configuration in {configuration}, found {len(documents)}"
+        raise ConfigurationError(DOING, why, hint="pass a file with exactly one configuration")
     return documents[0].content
 
 
@@ -136,8 +139,10 @@ def _write_secrets(conversion: Conversion, folder: Path, old: Path) -> None:
             if text:
                 _write_secret(file, text)
                 if value.variable or value.file:
-                    source = f"{value.variable} of this shell" if value.variable else old / value.file
-                    conversion.note(f"{file}: its value is from {source}")
+                    source = (
+                        f"the environment variable {value.variable}" if value.variable else old / value.file
+                    )
+                    conversion.note(f"{file}: copied from {source}")
             elif not file.exists():
                 conversion.note(f"missing: {file}: {why}")
 
@@ -165,7 +170,7 @@ def _write_secret(file: Path, text: str) -> None:
     except OSError as error:
         raise ConfigurationError(f"write {file}", (error.strerror or "failed").lower()) from error
     if file.exists():
-        why = "it exists, and has another content"
-        raise ConfigurationError(f"write {file}", why, hint="move it away, or choose another --name")
+        why = "the file already exists with different content"
+        raise ConfigurationError(f"write {file}", why, hint="move the file, or choose another --name")
     with new_file(file, overwrite=False) as (out, _):
         out.write(content)

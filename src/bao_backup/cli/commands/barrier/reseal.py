@@ -37,8 +37,8 @@ Examples:
     --threshold 3 --file break-glass.snap
   bao-backup reseal --config clusters.yaml latest --static-key seal.key \\
     --shares 5 --threshold 3 --into s3://vault-of-last-resort
-Restore the copy by force into a fresh server with a Shamir seal, and unseal
-it with the new keys.
+To use the copy, restore it with --force into a new server with a Shamir seal,
+and unseal that server with the new keys.
 """
 
 #: Opens the copy with the new keys. Raises an error if they do not open all of it.
@@ -47,14 +47,16 @@ ProveCopy = Callable[[SnapshotSource], ProvenBackup]
 
 @click.command("reseal", epilog=EPILOG)
 @opening_options
-@click.argument("what", metavar="FILE|KEY")
+@click.argument("what", metavar="FILE|BACKUP")
 @click.option("--shares", type=click.IntRange(1, 255), required=True, help="Number of new unseal keys.")
-@click.option("--threshold", type=click.IntRange(1, 255), required=True, help="Number of keys to unseal.")
-@click.option("--file", type=click.Path(path_type=Path), help="Write the copy into this file.")
+@click.option(
+    "--threshold", type=click.IntRange(1, 255), required=True, help="Number of keys needed to unseal."
+)
+@click.option("--file", type=click.Path(path_type=Path), help="Write the copy to this file.")
 @click.option(
     "--into",
     metavar="URL",
-    help="Write the copy into this target, in the class break-glass. Uses the environment's credentials.",
+    help="Write the copy to this target. Its class is break-glass. Credentials come from the environment.",
 )
 @encrypt_option("the copy in --into")
 @click.option(
@@ -62,7 +64,7 @@ ProveCopy = Callable[[SnapshotSource], ProvenBackup]
     "recipients",
     multiple=True,
     metavar="AGE|FILE",
-    help="Encrypt a new key for this age or SSH key, or for the PGP key in this file. Once for each key.",
+    help="Encrypt one new key to this age or SSH public key, or PGP key file. Repeat for each key.",
 )
 @output_option
 def reseal_command(
@@ -76,10 +78,10 @@ def reseal_command(
     recipients: tuple[str, ...],
     output: str,
 ) -> None:
-    """Copy a backup under a new Shamir seal, so that it does not depend on a key service.
+    """Copy a backup under new Shamir unseal keys, so that it does not depend on a key service.
 
-    The command proves that the new keys open the copy. Then it prints them once, on standard output.
-    The original backup is not changed.
+    The command checks that the new keys open the copy, and then prints them once, on standard output. The
+    original backup is not changed. FILE|BACKUP is a local file, a stored backup, or "latest".
     """
     scheme = _check(shares, threshold, file, into, recipients)
     if file is not None:
@@ -97,7 +99,9 @@ def reseal_command(
             if file
             else _store(into or "", opening.backups, opened, seal, prove_copy)
         )
-    print_message(f"{copy_location}: the new keys open it; they are printed once, and stored nowhere")
+    print_message(
+        f"{copy_location}: opened with the new keys; save them now, as they are not stored anywhere"
+    )
     keys = [b64encode(share).decode() for share in seal.shares]
     keys = encrypt_each(keys, recipients) if recipients else keys
     # Both forms are those of `operator init`, which --unseal-keys reads.
@@ -115,10 +119,12 @@ def _check(
         why = f"servers do not accept a threshold of {threshold} for {shares} keys"
         raise ConfigurationError(doing, why, hint="use 1 of 1, or a threshold from 2 to the number of keys")
     if (file is None) == (into is None):
-        raise ConfigurationError(doing, "either --file or --into must name the copy", hint="give one of them")
+        raise ConfigurationError(
+            doing, "exactly one of --file and --into is required", hint="pass one of them"
+        )
     if recipients and len(recipients) != shares:
         why = f"there are {len(recipients)} recipients for {shares} keys"
-        raise ConfigurationError(doing, why, hint="give --recipient once for each new key")
+        raise ConfigurationError(doing, why, hint="pass --recipient once for each new key")
     for recipient in recipients:
         check_recipient(recipient)
     if file is not None:
@@ -130,9 +136,10 @@ def _refuse_encryption_of_file(source: ClusterSelection) -> None:
     """Raise ConfigurationError for --encrypt-to beside --file, and warn of its variable."""
     hint = "use --into file:///FOLDER, or encrypt the file with age"
     if source.recipients:
-        raise ConfigurationError("use --encrypt-to", "--file writes a plain snapshot", hint=hint)
+        raise ConfigurationError("use --encrypt-to", "--file writes an unencrypted snapshot", hint=hint)
     if os.environ.get(ENCRYPT_TO):
-        print_message(f"warning: {ENCRYPT_TO} has no effect on --file, which writes a plain snapshot; {hint}")
+        why = f"{ENCRYPT_TO} has no effect on --file, which writes an unencrypted snapshot"
+        print_message(f"warning: {why}; {hint}")
 
 
 def _reseal(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
@@ -165,8 +172,8 @@ def _store(
     origin, key = opened.named.selected, opened.named.stored.key
     backup = None if origin is None else parse_key(key, origin.prefix)
     if origin is None or backup is None:
-        why = "--into needs a backup from a store: a file has no cluster and time"
-        raise ConfigurationError("reseal a file", why, hint="use --file, or name the backup by its key")
+        why = "--into needs a stored backup, because a file has no cluster name or backup time"
+        raise ConfigurationError("reseal a file", why, hint="use --file, or pass a stored backup")
     into, context = open_destination(source, origin, url), opened.source.context
     prefix = cluster_prefix(into.path_prefix, origin.namespace, origin.name)
     recipients = into.target.recipients or recipients_of_copy(opened.source, into.store, prefix)

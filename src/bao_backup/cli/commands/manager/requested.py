@@ -43,7 +43,7 @@ class RequestPrinter:
         """What the run of a gate does, once for each state."""
         if self.is_gate and state not in self._reasons:
             self._reasons.add(state)
-            print_message(one_line(f"{request} waits for the run {run}: {state}"))
+            print_message(one_line(f"{request} is waiting for the run {run}: {state}"))
 
     def timed_out(self, request: str, seconds: float, why: str) -> DeadlineError:
         """The error at the end of the wait. `why` may be empty."""
