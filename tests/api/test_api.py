@@ -161,7 +161,7 @@ def test_a_copy_warns_of_backups_that_the_new_recipient_cannot_open(target, serv
     second = open_catalogue((tmp_path / "second").as_uri(), "vault", encrypt_to=[new.recipient])
     assert [len(first.copy(second)) for _ in range(2)] == [1, 0]
     (warning,) = second.warnings
-    assert f"{new.recipient} cannot open 1 of 1" in warning
+    assert f"{new.recipient} cannot decrypt 1 of 1" in warning
 
 
 def test_a_plain_target_is_repaired_from_an_encrypted_one(target, server, owner, tmp_path):

@@ -29,7 +29,7 @@ def behind(world, _command):
     """A warning in the task's own result."""
     for day in range(-93, -90):
         os.utime(world.target / world.add(day), ((FIRST + day * DAY).timestamp(),) * 2)
-    return ["--max-bytes", "1"], "2 backups not read in time"
+    return ["--max-bytes", "1"], "2 backups not verified in time"
 
 
 def gone(world, _command):
@@ -114,7 +114,7 @@ def test_a_lasting_warning_is_told_once(world, command):
         for _ in range(2):
             assert command("scrub", *words, "--notify", hook.address, "--ping", ping.address).code == 0
     assert hook.told() == [("firing", "RunWarning", "default/prod")]
-    assert b"1 backup not read in time" in ping.accepted[-1].body
+    assert b"1 backup not verified in time" in ping.accepted[-1].body
 
 
 def test_uptime_kuma_shows_the_warning(world, command):

@@ -246,7 +246,7 @@ def test_the_mark_is_written_before_the_receipt(run: Run) -> None:
 @pytest.mark.parametrize(
     ("call", "before", "words"),
     [
-        (2, [], "not compared with the backup before"),
+        (2, [], "cannot compare with the previous backup"),
         (4, [Fault("list", StorageUnavailableError("list", "503"), call=3)], "not listed"),
     ],
 )

@@ -86,7 +86,7 @@ def test_deletions_of_a_large_catalogue_collect(run):
     run.settings = replace(SETTINGS, key=key, slot=slot, retention=RetentionPolicy(max_count=250))
     result = run.end().result
     assert (result.retention.kept, result.retention.dropped, result.warnings) == (253, (), ())
-    assert "retention leaves 3 backups to a later run, which drops more at once" in run.site.reporter.words
+    assert "retention defers 3 backups to a later run, to delete in batches" in run.site.reporter.words
     assert run.store.receipts_read().keys() == {older[0], key}
     older += add_older(run.site, (251, 252), last=slot)
     result = run.end().result

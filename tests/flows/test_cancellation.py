@@ -45,7 +45,7 @@ def test_the_deadline_is_reckoned_from_the_beginning() -> None:
     clock.pass_(0.5)
     with pytest.raises(DeadlineError) as caught:
         stop.raise_if_cancelled()
-    assert caught.value.why == "its deadline of 10 s passed"
+    assert caught.value.why == "timed out after 10 s"
     clock.pass_(100)
     assert stop.remaining == 0
 

@@ -245,6 +245,7 @@ def a_loss(person):
     """Somebody deletes the secrets."""
     finding = lose_an_import(person, lambda _: person.site.server.cluster.secrets.clear())
     assert "likely cause" not in finding["text"]
+    assert (" lost " in finding["text"], "RunWarning" in finding["text"]) == (True, False)
     person.follow("diff", "accept", "trigger")
 
 
@@ -254,7 +255,7 @@ def a_loss_by_a_restore(person):
     finding = lose_an_import(
         person, lambda key: person.run("restore", *person.options, "--key", key, "--yes")
     )
-    assert "than the one before it: the likely cause is a restore." in finding["text"]
+    assert "than the previous one: the likely cause is a restore." in finding["text"]
     person.follow("diff", "accept", "trigger")
 
 

@@ -63,7 +63,7 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
     assert status.last_failure_reason == "Interrupted"
     assert status.attempt is not None
     assert not status.attempt.under_way
-    assert "no run is under way" in site.log.read_text()
+    assert "no run is in progress" in site.log.read_text()
 
 
 # --- what must not happen ----------------------------------------------------------------------

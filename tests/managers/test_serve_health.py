@@ -37,9 +37,7 @@ def test_findings_appear_and_the_death_of_the_manager_is_one(site, tmp_path):
             site.until("the first table", lambda: "Waiting" in shown.read_text())
             site.configure(site.document(suspend=True), site.document("wrong", schedule="0 25 * * *"))
             site.until("the findings", lambda: {"Suspended", "Failing"} <= set(shown.read_text().split()))
-            site.until(
-                "the hint", lambda: "-> InvalidDocument: correct the named fields" in shown.read_text()
-            )
+            site.until("the hint", lambda: "-> InvalidDocument: fix the listed fields" in shown.read_text())
             code, line = health(site)
             assert (code, line.split()[:3]) == (2, ["CRITICAL:", "default/wrong", "InvalidDocument:"])
             assert health(site, "--cluster", "bao")[0] == 1

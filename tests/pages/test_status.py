@@ -70,14 +70,14 @@ def test_the_headline_counts_critical_clusters_beside_the_managers_trouble() -> 
             "The manager needs attention now",
             "2 of 6 clusters are critical",
             "1 more needs attention",
-            "nothing backs up old/bao any more",
+            "old/bao is no longer backed up",
         ]
         for page in (get(url), get(f"{url}cluster?namespace=z&name=z"), get(f"{url}cluster", 404)):
             assert '<meta http-equiv="refresh"' in page
 
 
 @pytest.mark.parametrize(
-    ("reason", "words"), [("NoLeader", "sealed"), ("TooManyRuns", "other backups go first")]
+    ("reason", "words"), [("NoLeader", "sealed"), ("TooManyRuns", "other backups are ahead")]
 )
 def test_a_wait_is_told_in_words(reason: str, words: str) -> None:
     """The reason's name is for the findings and the events."""
@@ -118,7 +118,7 @@ def test_what_the_manager_does_not_know_is_not_healthy() -> None:
         assert 'class="verdict unknown"' in get(f"{url}cluster?namespace=a&name=b")
         health.source = None
         page = get(url, 503)
-        assert "does not lead" in page
+        assert "is not the leader" in page
         assert "the disk is full" in page
 
 

@@ -19,7 +19,7 @@ groups:
           openbao_backup_finding{code="BackupOverdue"}
           unless ignoring (code, severity, subject) openbao_backup_last_success_timestamp
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.name }} was never backed up."
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} has never been backed up."
           description: >-
             The first backup is overdue, so there is nothing to restore. `bao-backup status` shows the cause, and
             `bao-backup check` tests the server, the login and the target.
@@ -28,10 +28,10 @@ groups:
         # A retry may still succeed.
         for: 15m
         annotations:
-          summary: "Backups of {{ $labels.namespace }}/{{ $labels.name }} fail, or cannot start."
+          summary: "Backups of {{ $labels.namespace }}/{{ $labels.name }} are failing or cannot start."
           description: >-
-            `bao-backup status --events 20` shows the reason, and the page on errors has its remedy. Three failed
-            slots in a row are critical.
+            `bao-backup status --events 20` shows the reason and the remedy. The alert becomes critical after
+            three failed slots in a row.
       - alert: BaoBackupCredentialExpiring
         expr: openbao_backup_finding{code="CredentialExpiring"}
         annotations:
@@ -44,9 +44,9 @@ groups:
           openbao_backup_finding{code=~"InvalidDocument|NotConfigured|LoginMissing|ProbableMistake|CheckFailed"}
         for: 5m
         annotations:
-          summary: "The document of {{ $labels.namespace }}/{{ $labels.name }} needs a correction: {{ $labels.code }}."
+          summary: "The document of {{ $labels.namespace }}/{{ $labels.name }} has a problem: {{ $labels.code }}."
           description: >-
-            `bao-backup status` names the fields. It is critical if no backup can start until you correct them.
+            `bao-backup status` lists the fields to fix. The alert is critical if no backup can start.
       - alert: BaoBackupManagerDown
         # A dead manager reports no finding. In order: no manager at all; one with a fixed address; one on
         # Kubernetes, where any ready pod of the installation will do.
@@ -60,18 +60,18 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "A manager of backups is down or not ready, so its clusters get no backups."
+          summary: "A backup manager is down or not ready, so its clusters are not being backed up."
           description: >-
-            Read the manager's log and `/readyz`, and start it again. Meanwhile, `bao-backup backup` needs no
+            Check the manager's log and `/readyz`, and restart it. Meanwhile, `bao-backup backup` needs no
             manager. If you removed it on purpose, silence this for two days.
       - alert: BaoBackupManagerFailing
         expr: openbao_backup_manager_finding
         for: 5m
         annotations:
-          summary: "A manager of backups runs, but reports {{ $labels.code }}."
+          summary: "A backup manager is running, but reports {{ $labels.code }}."
           description: >-
-            It cannot read its documents, write their status, or deliver notifications. Its log and its status page
-            say which, and why.
+            The manager cannot read its documents, write their status, or deliver notifications. Its log and its
+            status page show the cause.
       - alert: BaoBackupClusterGone
         # A cluster that no manager knows has no findings, so no other alert can be raised for it.
         expr: >-
@@ -80,16 +80,16 @@ groups:
         for: 30m
         labels: {severity: critical}
         annotations:
-          summary: "No manager makes backups of {{ $labels.namespace }}/{{ $labels.name }} any more."
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} is no longer backed up by any manager."
           description: >-
-            Its manager is down, or its document is gone. If that is intended, silence this for two days.
+            Its manager is down, or its document was removed. If that is intended, silence this for two days.
       - alert: BaoBackupRetentionFailing
         expr: openbao_backup_finding{code=~"RetentionFailed|BackupsMissing"}
         for: 1h
         annotations:
           summary: "Too many or too few backups of {{ $labels.namespace }}/{{ $labels.name }} are kept."
           description: >-
-            With `RetentionFailed`, allow the runs to delete. With `BackupsMissing`, a target has lost its
+            With `RetentionFailed`, grant backup runs delete permission. With `BackupsMissing`, a target has lost its
             backups: check that its disk is mounted, and the bucket's lifecycle rules.
       - alert: BaoBackupHoldsLess
         expr: openbao_backup_finding{code="InventoryDropped"}
@@ -104,35 +104,35 @@ groups:
         annotations:
           summary: "A backup of {{ $labels.namespace }}/{{ $labels.name }} is damaged."
           description: >-
-            `bao-backup list` shows which. Take another backup, keep the older ones, and run
+            `bao-backup list` shows which one. Take a new backup, keep the older ones, and run
             `bao-backup verify --all`. Repair the damaged one from a copy, or remove it with `bao-backup discard`.
       - alert: BaoBackupNotVerified
         expr: openbao_backup_finding{code=~"ScrubFailed|ScrubOverdue", severity="warning"}
         annotations:
-          summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} were not read again in time."
+          summary: "The backups of {{ $labels.namespace }}/{{ $labels.name }} were not verified in time."
           description: >-
             No damage is known: the scrub did not run, or did not finish. `bao-backup status` shows why, and
             `bao-backup scrub` runs one now.
       - alert: BaoBackupNotPruned
         expr: openbao_backup_finding{code=~"PruneFailed|PruneOverdue"}
         annotations:
-          summary: "Old backups of {{ $labels.namespace }}/{{ $labels.name }} are not deleted."
+          summary: "Old backups of {{ $labels.namespace }}/{{ $labels.name }} are not being deleted."
           description: >-
-            `bao-backup status` shows why. Check the credentials that prune, then `bao-backup prune --dry-run`.
+            `bao-backup status` shows why. Check the credentials for pruning, then run `bao-backup prune --dry-run`.
       - alert: BaoBackupNotCopied
         expr: openbao_backup_finding{code=~"CopyFailed|CopyOverdue"}
         annotations:
-          summary: "The secondary target of {{ $labels.namespace }}/{{ $labels.name }} lacks backups."
+          summary: "The secondary target of {{ $labels.namespace }}/{{ $labels.name }} is missing backups."
           description: >-
             `bao-backup status` shows why. `bao-backup check` tests the secondary target, and `bao-backup copy`
             catches up.
       - alert: BaoRestoreNotProven
         expr: openbao_backup_finding{code=~"DrillFailed|DrillOverdue|KeysNotProven"}
         annotations:
-          summary: "Nothing shows that {{ $labels.namespace }}/{{ $labels.name }} can be restored: {{ $labels.code }}."
+          summary: "No recent test shows that {{ $labels.namespace }}/{{ $labels.name }} can be restored: {{ $labels.code }}."
           description: >-
-            The last drill failed or is too old: run `bao-backup drill --verbose`. With `KeysNotProven`, the known
-            unseal keys may not open the newest backup: run `bao-backup prove` on it.
+            The last drill failed or is too old: run `bao-backup drill --verbose`. With `KeysNotProven`, the last tested
+            unseal keys might not open the newest backup: run `bao-backup prove` on it.
       - alert: BaoBackupNeedsAttention
         # Every finding that no alert above has, also those of later releases.
         expr: >-
@@ -148,6 +148,6 @@ groups:
         expr: increase(openbao_restore_unknown_total[1h]) + increase(openbao_restore_sealed_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "A restore into {{ $labels.namespace }}/{{ $labels.name }} waits for a person."
+          summary: "A restore into {{ $labels.namespace }}/{{ $labels.name }} needs manual action."
           description: >-
-            The server is sealed, or nobody knows whose data it holds. The restore's status says what to do.
+            The server is sealed, or the outcome of the restore is unknown. The restore's status says what to do.

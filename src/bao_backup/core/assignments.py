@@ -103,7 +103,7 @@ def _of_cmd(found: re.Match[str]) -> Assignment:
     if text := found[4]:
         quoted = _QUOTED.fullmatch(text)
         if not quoted and re.search(r"""\s&|&\s|^["']""", text):
-            raise UnclearLineError("{line} has more than a value")
+            raise UnclearLineError("{line} has extra text after its value")
         value = quoted[2] if quoted else re.sub(r"\^([&|<>^])|\s+#.*", lambda each: each[1] or "", text)
     return Assignment(name, value, bool(re.fullmatch(r"%\w+%", value) or _REFERENCE.search(value)))
 
@@ -115,12 +115,12 @@ def _literal(name: str, text: str, *, in_profile: bool, exported: bool) -> Assig
         if quoted[1] not in quoted[2] or quoted[2].startswith("{"):
             return Assignment(name, quoted[2], quoted[1] == '"' and _REFERENCE.search(quoted[2]) is not None)
     elif text.startswith(("'", '"')) and text.count(text[0]) % 2:
-        raise UnclearLineError("the quote in {line} is not closed")
+        raise UnclearLineError("{line} has an unclosed quote")
     value = re.sub(r"(?:^|\s)[#;].*" if in_profile else r"(?:^|\s)#.*", "", text).strip().removesuffix(";")
     refers = _REFERENCE.search(value) is not None
     is_unclear = (
         text.startswith(("'", '"')) or _SYNTAX.search(value) or (exported and re.search(r"[\s;]", value))
     )
     if is_unclear and not refers:
-        raise UnclearLineError("{line} has more than a value")
+        raise UnclearLineError("{line} has extra text after its value")
     return Assignment(name, value, refers)

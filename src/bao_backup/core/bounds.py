@@ -65,7 +65,7 @@ def bounded_size(text: str) -> int:
     """Read a size in bytes. Raises ValueError for another text, and for one out of bounds."""
     size = int(text) if len(text) < 20 else -1  # long numbers are slow in Python
     if not 0 <= size <= _LARGEST_NUMBER:
-        raise ValueError("not the size of an object")
+        raise ValueError("not a valid object size")
     return size
 
 

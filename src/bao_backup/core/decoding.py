@@ -37,10 +37,10 @@ _LOOK_ALIKE = re.compile("[\u00a0\u00ad\u2000-\u200f\u2018\u2019\u201c-\u201e\u2
 class Limit(StrEnum):
     """A limit, in the words of its refusal."""
 
-    DEPTH = f"it is nested too deeply: the limit is {DEEPEST} levels"
-    WIDTH = f"it is too large: the limit is {WIDEST:,} entries in one list or mapping"
-    ALIAS = f"an alias in it is too large: the limit is {WIDEST:,} values"
-    VALUES = f"it is too large: the limit is {MOST_VALUES:,} values"
+    DEPTH = f"the input is nested too deeply: the limit is {DEEPEST} levels"
+    WIDTH = f"the input is too large: the limit is {WIDEST:,} entries in one list or mapping"
+    ALIAS = f"an alias is too large: the limit is {WIDEST:,} values"
+    VALUES = f"the input is too large: the limit is {MOST_VALUES:,} values"
 
 
 class LimitError(Exception):

@@ -10,11 +10,11 @@ from urllib.parse import urlsplit
 
 #: What a document or an option is told that names such a URL.
 EXPECTED_HTTPS = (
-    "expected https: over plain HTTP everybody on the way can read the credentials and change the backups; "
-    "to accept that, set allowInsecure: true beside it"
+    "expected https: over plain HTTP, anyone on the network can read credentials and alter backups; "
+    "to accept that risk, set allowInsecure: true next to it"
 )
 #: The same for a target. The OpenBao operator's CRD drops that field.
-EXPECTED_HTTPS_TARGET = f"{EXPECTED_HTTPS}, or on Kubernetes name the host in the chart's allowed.plainHttp"
+EXPECTED_HTTPS_TARGET = f"{EXPECTED_HTTPS}, or on Kubernetes list the host in the chart's allowed.plainHttp"
 
 
 def is_exposed(url: str) -> bool:

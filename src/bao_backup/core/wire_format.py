@@ -21,7 +21,7 @@ S = TypeVar("S")
 FORMAT = 3
 #: Format 1 had no number. Its readers take this for a login method, and repeat it in their error.
 _REFUSAL = "settings of a newer release: give manager and executor the same release"
-_HINT = "give manager and executor the same release; `image` in the document chooses the executor's"
+_HINT = "use the same release for manager and executor; `image` in the document selects the executor's"
 
 
 class _Envelope(Value, frozen=True, kw_only=True):
@@ -48,7 +48,7 @@ def decode_settings(variable: str, text: str, kind: type[S]) -> S:
         envelope = msgspec.json.decode(text, type=_Envelope)
         if envelope.format != FORMAT:
             why = (
-                f"{variable} has settings of format {envelope.format}, and this release reads format {FORMAT}"
+                f"{variable} has settings of format {envelope.format}, but this release reads format {FORMAT}"
             )
             raise ConfigurationError(doing, why, hint=_HINT)
         return msgspec.json.decode(envelope.settings, type=kind)

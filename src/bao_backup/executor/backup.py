@@ -84,7 +84,7 @@ def run_backup(
         load,
         lambda settings, context: execute_backup(settings, context, environment, ports, retry),
         fail,
-        doing="back up",
+        doing="take a backup",
         result_file=result_file,
         last=last,
         clock=ports.clock(),
@@ -160,7 +160,7 @@ def _unfinished(
     settings: RunSettings, taken: CompletedBackup, error: BaoBackupError, now: datetime
 ) -> Result:
     """The result if the store stopped answering after the receipt: the backup counts."""
-    fault, receipt = f"the store did not answer after the backup: {error.why}", taken.receipt
+    fault, receipt = f"the store stopped responding after the backup: {error.why}", taken.receipt
     return succeeded(
         receipt,
         started=receipt.started or now,
@@ -262,7 +262,7 @@ def _list_backups(prefix: str, store: Store, taken: CompletedBackup) -> tuple[tu
         return catalogue(taken.listed or store.list(prefix), prefix), ""
     except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
         known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("list", error)
-        return (), f"the backups were not listed: {known.why}"
+        return (), f"cannot list the backups: {known.why}"
 
 
 def _describe_unmanaged(
@@ -276,7 +276,7 @@ def _describe_unmanaged(
     try:
         return tuple(each.message for each in find_after_change(store, receipt, backups, trusted))
     except BaoBackupError as error:
-        reporter.report(f"cannot check whether earlier backups still fit the document: {error.message}")
+        reporter.report(f"cannot check whether earlier backups still match the document: {error.message}")
         return ()
 
 
@@ -293,7 +293,7 @@ def _find_keys_proof(
     try:
         return judge_keys(find_last_opening(store, backups, trusted), receipt.inventory.key_generation)
     except BaoBackupError as error:
-        reporter.report(f"cannot check whether the proven unseal keys open the backup: {error.message}")
+        reporter.report(f"cannot check whether the last tested unseal keys open the backup: {error.message}")
         return None
 
 

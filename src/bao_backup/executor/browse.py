@@ -51,7 +51,7 @@ def serve_backup(source: SnapshotSource, unsealed: Unsealed, binary: Path | None
     DrillFailedError.
     """
     context = source.context
-    context.reporter.report("read and verify the backup")
+    context.reporter.report("reading and verifying the backup")
     prepared = prepare_copy(source, DrillKeys(unsealed, new_seal))
     version = source.receipt.cluster.server_version if source.receipt else ""
     program = find_program(binary, release_of(prepared.archive.original.inventory, version))

@@ -40,7 +40,7 @@ def apply_retention(
     try:
         if waiting := count_waiting(backups, policy, clock.now()):
             some = count_in_words(waiting, "backup")
-            reporter.report(f"retention leaves {some} to a later run, which drops more at once")
+            reporter.report(f"retention defers {some} to a later run, to delete in batches")
             return RetentionOutcome(kept=len(backups))
         cluster_id = taken.receipt.cluster.id
         plan, unread, receipts = justified_plan(

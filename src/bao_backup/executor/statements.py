@@ -9,7 +9,7 @@ from bao_backup.executor.selected import SelectedBackups
 from bao_backup.flows.catalog.attestations import attest
 
 UNSIGNED = (
-    "the result is not signed, so it does not count beside trustedKeys: "
+    "the result is not signed, so it is ignored while trustedKeys is set: "
     "run the command where the signing key is"
 )
 
@@ -26,7 +26,7 @@ def attest_beside(
     except ObjectExistsError:
         return []  # the result of the same second exists
     except StorageError as error:
-        warnings.append(f"cannot write the result beside the backup: {error.message}")
+        warnings.append(f"the result was not recorded next to the backup: {error.message}")
     if selected.trusted and signing_key is None:
         warnings.append(UNSIGNED)
     return warnings

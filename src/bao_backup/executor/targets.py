@@ -69,7 +69,7 @@ def run_backups(
         load,
         run,
         lambda error, started, finished: RunOutcome(failed(error, started=started, finished=finished), error),
-        doing="back up",
+        doing="take a backup",
         result_file=result_file,
         last=True,
         clock=SystemClock(),
@@ -101,10 +101,10 @@ def _everywhere(
     failures = [_failure(target, each.result) for target, each in tried.items() if each.error]
     if error is not None:
         first = tried[PRIMARY]
-        too = (f"the target {each.name} failed, too: {each.message}" for each in failures[1:])
+        too = (f"the target {each.name} also failed: {each.message}" for each in failures[1:])
         return first._replace(result=replace(first.result, warnings=(*too, *first.result.warnings)))
     warnings = [
-        f"the target {each.name} failed, so {name} has the backup: {each.message}" for each in failures
+        f"the target {each.name} failed, so the backup went to {name}: {each.message}" for each in failures
     ]
     result = replace(result, target="" if name == PRIMARY else name)
     dead = {failure.name for failure in failures}

@@ -92,12 +92,12 @@ class Cancellation:
         """As `error`, for a thread that only waits for the work."""
         if self._asked:
             self._noticed |= threading.current_thread() is not threading.main_thread()
-            return InterruptedRunError("run", self._why)
+            return InterruptedRunError("finish the run", self._why)
         if self.remaining == 0.0:
             hint = f"raise {self._setting}, or find out what is slow" if self._setting else None
             if self._setting is None:
-                hint = "check that the disks with the configuration and the Secrets answer"
-            return DeadlineError("run", f"its deadline of {self._limit:g} s passed", hint=hint)
+                hint = "check that the disks with the configuration and the Secrets are responding"
+            return DeadlineError("finish the run", f"timed out after {self._limit:g} s", hint=hint)
         return None
 
     def raise_if_cancelled(self) -> None:
@@ -126,11 +126,13 @@ class Cancellation:
                     if time.monotonic() >= ended_at + left:
                         raise error
                 elif self._pause_limit and time.monotonic() - self._checked > self._pause_limit + grace:
-                    self.cancel("it made no progress")
-                    why = f"it made no progress for {self._pause_limit:g} s"
-                    raise DeadlineError("run", why, hint="check that the target answers, then run it again")
+                    self.cancel("the run made no progress")
+                    why = f"the run made no progress for {self._pause_limit:g} s"
+                    raise DeadlineError(
+                        "finish the run", why, hint="check that the target is responding, then retry"
+                    )
         except (KeyboardInterrupt, SystemExit):
-            self.cancel("the caller ended it")
+            self.cancel("cancelled by the caller")
             call.has_ended(grace)
             raise
         call.raise_its_error()

@@ -21,5 +21,5 @@ def explain_early_end(error: ArchiveTruncatedError, bao: Bao, leader: Leader) ->
         return error
     if not seal.automatic:
         return error
-    why = f"{error.why}, and the server's seal ({seal.type}) has to encrypt the checksums there"
+    why = f"{error.why}, and the server's seal ({seal.type}) is needed at that point to encrypt the checksums"
     return SealUnavailableError(f"read the snapshot of {leader.address}", why)

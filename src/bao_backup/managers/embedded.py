@@ -113,7 +113,7 @@ class LocalManager:
         self._state = StateWatch(self.runtime, self.health, log, clock)
         self._isolation = IsolationWatch(self.health, log, clock)
         if copy := self.runtime.database.copy:
-            message = f"the manager's state was migrated; {copy} is the earlier one, for going back"
+            message = f"the manager's state was migrated; the previous state is kept in {copy} for a rollback"
             log.write(message, reason="StateMigrated")
 
     def close(self) -> None:
@@ -148,7 +148,7 @@ class LocalManager:
             settings = settings_from_document(document, self._secrets)
             self._probes[document.identity].within(FILE_SECONDS, partial(bao_of, settings)).find_leader()
         except TimeoutError as error:
-            message = f"read the Secrets in {self._secrets}: {error.strerror}; check that their disk answers"
+            message = f"cannot read the Secrets in {self._secrets}: {error.strerror}; check their disk"
             return Health(ready=False, reason=ConfigurationError.reason, message=message)
         except (ServerAddressError, ServerUntrustedError) as error:
             # Waiting does not help, and no run starts that could name the cure.
@@ -194,9 +194,8 @@ class LocalManager:
         self.health.source = LocalClusters(self.runtime)
         self._began = True
         tell_systemd_ready()
-        self._log.write(
-            f"managing {count_in_words(len(self.runtime.documents.entries), 'cluster')} of {self._files.path}"
-        )
+        clusters = count_in_words(len(self.runtime.documents.entries), "cluster")
+        self._log.write(f"managing {clusters} from {self._files.path}")
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.loop.run(ended))
             polling = tasks.create_task(self._poll())
@@ -220,7 +219,7 @@ class LocalManager:
             except BaoBackupError as error:
                 self._log_error("", error)
             except Exception as error:  # noqa: BLE001 - otherwise no change would be noticed any more
-                wrapped = InternalError("look for changes", f"{type(error).__name__}: {error}")
+                wrapped = InternalError("check for changes", f"{type(error).__name__}: {error}")
                 wrapped.__cause__ = error
                 self._log_error("", wrapped)
             published.write(self.health.own_findings())
@@ -258,7 +257,7 @@ class LocalManager:
             self._log.write("interrupting the runs", warning=True)
             await self._until_none_runs(ABORT_GRACE, self._interrupt_repeatedly)
         left = self.runtime.executors.count_open()
-        words = f"{left} runs continue; the next manager finds them" if left else "no run is under way"
+        words = f"{left} runs continue under the next manager" if left else "no run is in progress"
         self._log.write(f"stopped; {words}")
 
     async def _until_none_runs(self, seconds: float, other: Callable[[], Awaitable[object]]) -> None:

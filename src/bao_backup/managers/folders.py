@@ -32,10 +32,12 @@ def check_folders(*, config: Path, secrets: Path, state: Path) -> str:
     """
     for path in (config, secrets, state):
         if _others_may(path, stat.S_IWOTH):
-            hint = f"take the right away: chmod o-w {path}"
-            raise ConfigurationError(f"use {path}", "every user of this machine may write there", hint=hint)
+            hint = f"remove write permission: chmod o-w {path}"
+            raise ConfigurationError(f"use {path}", "the path is world-writable", hint=hint)
     if _others_may(secrets, stat.S_IROTH | stat.S_IXOTH):
-        return f"every user of this machine may read {secrets}, which holds Secrets: chmod o-rwx {secrets}"
+        return (
+            f"the Secrets folder {secrets} is world-readable; remove that permission: chmod o-rwx {secrets}"
+        )
     return ""
 
 

@@ -92,7 +92,9 @@ def serving_web(
         server = kind((host.strip("[]"), int(port)), _pages(alive, ready, figures, fleet, page), deadline)
     except (OSError, ValueError, OverflowError) as error:
         why = error.strerror if isinstance(error, OSError) and error.strerror else "expected HOST:PORT"
-        raise ConfigurationError(f"listen on {address}", why, hint="choose another with --listen") from error
+        raise ConfigurationError(
+            f"listen on {address}", why, hint="choose another address with --listen"
+        ) from error
     thread = threading.Thread(target=server.serve_forever, name="web", daemon=True)
     thread.start()
     try:
@@ -115,9 +117,9 @@ def _pages(
             case "/" | "/cluster" if status_page is not None:
                 return status_page(request)
             case "/healthz":
-                return _probe("ok" if alive() else "", "the manager's loop does not run")
+                return _probe("ok" if alive() else "", "the manager's loop is not running")
             case "/readyz":
-                no = "the manager is starting or ending, or cannot write its state"
+                no = "the manager is starting or stopping, or cannot write its state"
                 return _probe("ready" if ready() else "", no)
             case "/metrics":
                 try:

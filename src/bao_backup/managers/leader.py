@@ -49,7 +49,7 @@ CHECK_DATA_EVERY = 150.0
 
 
 class DataRestoredError(Exception):
-    """The API server's data are older than before, as after a restore of etcd.
+    """The API server's data was rolled back, as after a restore of etcd.
 
     Open watches report nothing until the versions have caught up, which may take days. So a new
     leader must list everything.
@@ -220,7 +220,7 @@ class OperatorLeader:
             self._relist_requested.clear()
             await self._list()
             for version, plural in sorted(cache.kinds - known):
-                self._log.write(f"{plural} of {version} are served now", reason="CrdInstalled", warning=True)
+                self._log.write(f"{plural} of {version} are now served", reason="CrdInstalled", warning=True)
             known |= cache.kinds
 
     async def _check_runs(self) -> None:
@@ -249,7 +249,7 @@ class OperatorLeader:
                 self._log_error("", error)
             else:
                 if newest and version != newest and not is_newer(version, newest):
-                    raise DataRestoredError("the API server's data are older than before")
+                    raise DataRestoredError("the API server's data was rolled back")
                 newest = version
 
     async def _check_kinds(self) -> None:

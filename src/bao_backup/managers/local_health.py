@@ -47,7 +47,7 @@ class LocalClusters:
         try:
             versions = self._disk.within(FILE_SECONDS, read)
         except TimeoutError as error:
-            doing, hint = f"read the manager's state {self._file}", "check that its disk answers"
+            doing, hint = f"read the manager's state {self._file}", "check that its disk is responding"
             raise ConfigurationError(doing, str(error.strerror), hint=hint) from error
         return {uid: (versions.get(uid), entry) for uid, entry in entries.items()}
 
@@ -81,7 +81,9 @@ class StateWatch:
         self._writable = self._in_place = True
         self._lost: list[Finding] = []
         if self._database.was_empty:
-            self._report_loss("was empty, and is created again: the history of runs is lost, but no backup")
+            self._report_loss(
+                "was empty, and has been recreated: the run history is lost, but no backups are"
+            )
 
     def check(self) -> None:
         """Check the state. Call it in the manager's loop."""
@@ -93,10 +95,10 @@ class StateWatch:
             return  # whoever deletes it may not be done yet
         self._put_back()
         writable, refusals = database.is_writable(), []
-        message = f"the manager's state {database.file} can be written again"
+        message = f"the manager's state {database.file} is writable again"
         if not writable:
             doing = f"write the manager's state {database.file}"
-            error = database.write_error or InternalError(doing, "its disk is full", hint="free some space")
+            error = database.write_error or InternalError(doing, "the disk is full", hint="free some space")
             message = f"no run can start: the manager's state {database.file} cannot be written: {error.why}"
             refusals = [writes_refused(now, error)]
         self._health.report("state", refusals)
@@ -110,13 +112,13 @@ class StateWatch:
         except BaoBackupError as error:
             self._database.displaced = InternalError(
                 f"write the manager's state {self._database.file}",
-                f"it was deleted or replaced, and cannot be put back: {error.why}",
+                f"the file was deleted or replaced, and recreating it failed: {error.why}",
                 hint="check the state directory, and restart the manager",
             )
             return
         self._database.displaced, self._in_place = None, True
         if lost:
-            self._report_loss("was deleted, and is written again: only the runs' logs and results are lost")
+            self._report_loss("was deleted, and has been recreated: only the runs' logs and results are lost")
 
     def _report_loss(self, what: str) -> None:
         now, message = self._clock.now(), f"the manager's state {self._database.file} {what}"
@@ -153,7 +155,7 @@ class IsolationWatch:
         try:
             try_isolation()
         except BaoBackupError as error:
-            message = f"no drill can start, and backups go on: {error.why}"
+            message = f"drills cannot start (backups are not affected): {error.why}"
             self._health.report("isolation", [found(Code.DRILLS_IMPOSSIBLE, self._clock.now(), message)])
             if first:
                 self._log.write(f"{message}; {error.hint}", reason=error.reason, warning=True)

@@ -57,11 +57,11 @@ class ClusterFigures(NamedTuple):
 #: name -> help, value of a cluster (None: unknown)
 GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
     "openbao_backup_last_success_timestamp": (
-        "When the last good backup was finished, in seconds since 1970.",
+        "Unix time at which the last good backup finished.",
         lambda c: c.status.last_backup_time.timestamp() if c.status.last_backup_time else None,
     ),
     "openbao_backup_last_attempt_timestamp": (
-        "When the last attempt began, in seconds since 1970.",
+        "Unix time at which the last attempt started.",
         lambda c: c.status.last_attempt_time.timestamp() if c.status.last_attempt_time else None,
     ),
     "openbao_backup_last_duration_seconds": (
@@ -73,23 +73,23 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
         lambda c: c.status.last_backup_size if c.status.last_backup_time else None,
     ),
     "openbao_backup_consecutive_failures": (
-        "Slots that failed since the last good backup.",
+        "Scheduled backups that failed since the last good backup.",
         lambda c: c.status.consecutive_failures,
     ),
     "openbao_backup_in_progress": (
-        "1 while a run is under way.",
+        "1 while a run is in progress.",
         lambda c: last_backup_of(c.status) is LastBackup.RUNNING,
     ),
     "openbao_backup_next_scheduled_timestamp": (
-        "The next slot, in seconds since 1970.",
+        "Unix time of the next scheduled backup.",
         lambda c: c.status.next_scheduled_backup.timestamp() if c.status.next_scheduled_backup else None,
     ),
     "openbao_backup_state": (
-        "0: no backup yet, 1: the last one is good, 2: the last one failed, 3: one is under way.",
+        "0: no backup yet, 1: the last one is good, 2: the last one failed, 3: one is in progress.",
         lambda c: last_backup_of(c.status),
     ),
     "openbao_backup_configuration_proven": (
-        "1 if the last check of the configuration succeeded, 0 if it failed.",
+        "1 if the last configuration check succeeded, 0 if it failed.",
         lambda c: verdict(c.status, CONDITION),
     ),
     "openbao_backup_primary_target_works": (
@@ -126,7 +126,7 @@ def _upkeep_gauges(kind: Upkeep) -> dict[str, tuple[str, Callable[[ClusterFigure
             lambda c: verdict(c.status, kind.condition),
         ),
         f"{kind.metric}_last_success_timestamp_seconds": (
-            f"When the last {kind.task} succeeded, in seconds since 1970.",
+            f"Unix time of the last successful {kind.task}.",
             lambda c: _last_success(c.status, kind),
         ),
     }
@@ -142,31 +142,31 @@ HEALTH_GAUGES: dict[str, tuple[str, Callable[[ClusterHealth], float | None]]] = 
         lambda c: _LEVELS[worst_of(c.findings)],
     ),
     "openbao_backup_overdue_timestamp_seconds": (
-        "When the next backup is overdue, in seconds since 1970.",
+        "Unix time at which the next backup becomes overdue.",
         lambda c: c.deadline.end.timestamp() if c.deadline else None,
     ),
 }
 #: name -> help, value of one kind of work on a secondary target (None: unknown)
 TARGET_GAUGES: dict[str, tuple[str, Callable[[BackupStatus, Upkeep], float | None]]] = {
     "openbao_backup_target_success": (
-        "1 while the last `task` (copy, scrub, prune) on a secondary `target` holds, else 0.",
+        "1 if the last `task` (copy, scrub, prune) on a secondary `target` succeeded in time, else 0.",
         lambda status, kind: verdict(status, kind.condition),
     ),
     "openbao_backup_target_last_success_timestamp_seconds": (
-        "When it last succeeded, in seconds since 1970.",
+        "Unix time of the last successful `task` on a secondary `target`.",
         _last_success,
     ),
 }
 TARGET_LABELS = ("target", "task")
 #: name -> help
 FINDINGS = {
-    FINDING: "1 for each finding of a cluster, while it lasts.",
-    MANAGER_FINDING: "1 for each finding about the manager or its files, while it lasts.",
+    FINDING: "1 for each open finding of a cluster.",
+    MANAGER_FINDING: "1 for each open finding about the manager or its files.",
 }
 
 #: name -> help, value of a cluster (None: not counted by this manager)
 COUNTERS: dict[str, tuple[str, Callable[[ClusterFigures], int | None]]] = {
-    "openbao_backup_success_total": ("Runs that stored a proven backup.", lambda c: c.succeeded),
+    "openbao_backup_success_total": ("Runs that stored a backup.", lambda c: c.succeeded),
     "openbao_backup_failure_total": ("Runs that failed.", lambda c: c.failed),
     "openbao_backup_retention_deleted_total": ("Backups that retention dropped.", lambda c: c.dropped),
     "openbao_restore_total": (
@@ -227,7 +227,9 @@ class StatusCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         clusters = list(self._figures())
-        yield GaugeMetricFamily(READY, "1 while the manager is ready, as /readyz says.", value=self._ready)
+        yield GaugeMetricFamily(
+            READY, "1 while the manager is ready, as reported by /readyz.", value=self._ready
+        )
         for name, (words, value) in GAUGES.items():
             gauge = GaugeMetricFamily(name, words, labels=LABELS)
             for cluster in clusters:

@@ -86,7 +86,7 @@ class Notifications:
             # After the whole process was stopped, this thread may wake before the loop: ask twice.
             self._hung = 0 if alive else self._hung + 1
             self._health.report(
-                "loop", [manager_down(fleet.at, "the manager's loop hangs")] * (self._hung > 1)
+                "loop", [manager_down(fleet.at, "the manager's loop is stuck")] * (self._hung > 1)
             )
         elif self._leader is not None:
             self._leader = None
@@ -106,7 +106,7 @@ class Notifications:
         )
         if names != self._described:
             self._described = names
-            self._log.write(f"receivers of notifications: {names or 'none'}")
+            self._log.write(f"notification receivers: {names or 'none'}")
         return notifiers
 
     def _write(self, words: str, error: BaoBackupError | None) -> None:

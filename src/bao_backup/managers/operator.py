@@ -126,11 +126,11 @@ class KubernetesManager:
                         else:
                             await self._take_part(api, self._lease_names)
                     except* DataRestoredError as causes:
-                        message = f"{causes.exceptions[0]}: everything is listed again"
+                        message = f"{causes.exceptions[0]}: listing everything again"
                         self._log.write(message, reason=DataRestoredError.reason, warning=True)
             except ExceptionGroup as group:
                 raise group.exceptions[0] from group
-        self._log.write("stopped; runs under way continue")
+        self._log.write("stopped; runs in progress continue")
 
     async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
         """Do the work until it is done or a signal comes."""
@@ -163,7 +163,7 @@ class KubernetesManager:
         await self._unless_stopped(self._acquire(lease))
         if self._stop.is_set():
             return
-        self._log.write("leading: this replica has the Lease")
+        self._log.write("leading: this replica holds the Lease")
         try:
             await self._unless_stopped(self._lead(api, lease))
         except* _LeaseLostError:

@@ -33,7 +33,7 @@ _HEADERS = (
     "Cache-Control: no-store",
 )
 _NOT_LEADING = (
-    "It is starting, or another replica has the Lease. Reload in a moment, or open the page of the replica "
+    "It is starting, or another replica holds the Lease. Reload in a moment, or open the page of the replica "
     "that `kubectl get lease` names as the holder."
 )
 
@@ -71,15 +71,15 @@ class StatusPage:
         try:
             status, html = self._page(request.path, dict(parse_qsl(request.query)))
         except Exception as error:  # noqa: BLE001 - the server would close the connection without a word
-            bug = f"build the page: {type(error).__name__}; please report this bug"
+            bug = f"cannot build the page: {type(error).__name__}; please report this bug"
             why = error.message if isinstance(error, BaoBackupError) else bug
-            status, html = HTTPStatus.INTERNAL_SERVER_ERROR, notice_page("The state is not known", why)
+            status, html = HTTPStatus.INTERNAL_SERVER_ERROR, notice_page("Status unavailable", why)
         return Answer(status, html.encode(), "text/html; charset=utf-8", _HEADERS)
 
     def _page(self, path: str, asked: dict[str, str]) -> tuple[HTTPStatus, str]:
         fleet = self._fleet()
         if not fleet.leads:
-            html = notice_page("This manager does not lead", _NOT_LEADING, fleet.findings)
+            html = notice_page("This manager is not the leader", _NOT_LEADING, fleet.findings)
             return HTTPStatus.SERVICE_UNAVAILABLE, html
         if path == "/":
             state, page = asked.get("state", ""), asked.get("page", "")
@@ -90,7 +90,7 @@ class StatusPage:
         cluster, name = next((each for each in fleet.clusters if each[:2] == place), None), "/".join(place)
         if cluster is None:
             return HTTPStatus.NOT_FOUND, notice_page(
-                "No such cluster", "This manager has no cluster of that name."
+                "No such cluster", "This manager has no cluster with that name."
             )
         good = cluster.status.last_successful_backup
         key = good.key if good else cluster.status.last_backup_name

@@ -58,8 +58,8 @@ class WatchedFiles:
         self.path = path
         self._complain = complain
         if path == STANDARD_INPUT:
-            why = "a manager reads them again when they change, and standard input cannot change"
-            raise ConfigurationError("read the documents", why, hint="give --config a file or a folder")
+            why = "a manager reloads its documents when they change, so it cannot use standard input"
+            raise ConfigurationError("read the documents", why, hint="pass a file or a folder to --config")
         document_files(path)
         self._taken: DocumentSet | None = None
         self._last: dict[str, Signature] = {}

@@ -28,12 +28,12 @@ ROWS = 100
 DELIVERIES = 10
 #: Why a backup waits, for the reasons that are no error's.
 _WAITS = {
-    "TooManyRuns": "other backups go first",
+    "TooManyRuns": "other backups are ahead in the queue",
     "BackupRunning": "the last one is still running",
     "ManagerStopping": "the manager is stopping",
     "UpgradeInProgress": "the server is being upgraded",
     "RestoreInProgress": "a restore is running",
-    "OperationLocked": "another operation has the cluster",
+    "OperationLocked": "another operation holds the cluster's lock",
     "ClusterNotRunning": "the cluster is not running",
     "AuthenticationRequired": "no login is configured",
     "Paused": "the cluster is paused",
@@ -166,7 +166,7 @@ def _headline(fleet: Fleet, counts: Counter[str]) -> str:
         which = f"{warned} more" if critical else f"{warned} of {total}"
         parts.append(f"{which} {'needs' if warned == 1 else 'need'} attention")
     if removed := [each.subject for each in fleet.findings if each.code is Code.DOCUMENT_REMOVED]:
-        parts.append(f"nothing backs up {removed[0]}{' and others' if removed[1:] else ''} any more")
+        parts.append(f"{removed[0]} {'and others are' if removed[1:] else 'is'} no longer backed up")
     text = "; ".join(parts)
     return text[:1].upper() + text[1:]
 

@@ -67,7 +67,7 @@ def test_two_managers_of_one_cluster(command: Command, world: World, slots: int,
         receipt = json.loads((world.target / receipt_key(first)).read_bytes())
         (world.target / receipt_key(second)).write_text(json.dumps(receipt | {"key": second}))
     world.add(5)
-    assert ("two managers back up this cluster" in command("list").err) == told
+    assert ("two managers are backing up this cluster" in command("list").err) == told
 
 
 @pytest.mark.parametrize(

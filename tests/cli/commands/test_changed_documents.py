@@ -114,8 +114,8 @@ def test_backups_that_the_new_identity_cannot_read(command, world, back_up, monk
 
     monkeypatch.setattr(FolderStore, "get", refusing)
     for told in (unmanaged(command), "".join(back_up())):
-        assert re.search("may not read 2 earlier backups.*former key", told)
-    assert back_up() == ["warning: not compared with the backup before: access denied"]
+        assert re.search("lack permission to read 2 earlier backups.*former key", told)
+    assert back_up() == ["warning: cannot compare with the previous backup: access denied"]
 
 
 def test_the_backups_of_another_server_are_not_left_behind(command, world, server, back_up):

@@ -67,7 +67,7 @@ def test_an_attack_on_the_first_target_is_noticed(command: Command, world: World
         file.unlink()
     answer = command("copy", *into)
     assert answer.code == 5
-    assert f"there are none, and {new} was stored there" in answer.complaint
+    assert f"the folder is empty, but {new} was stored there" in answer.complaint
     assert {file: file.read_bytes() for file in second.rglob("*.snap*")} == copied
 
 
@@ -96,7 +96,7 @@ def test_a_newer_backup_in_the_second_target_is_explained(
 @pytest.mark.parametrize(
     ("into", "why"),
     [
-        ("file://{target}", "the backups are there already"),
+        ("file://{target}", "source and destination are the same"),
         ("s3://bucket/elsewhere", "a copy keeps its key, which begins with default/"),
     ],
 )
@@ -153,6 +153,6 @@ def test_copy_and_list_say_what_they_leave_out(command, world, second):
     world.add(0)
     world.add(1, proven=False)
     world.add(5)
-    assert "left out: 1 backup not good" in command("copy", "--into", second.as_uri()).err
+    assert "skipped: 1 unusable backup" in command("copy", "--into", second.as_uri()).err
     assert "the options leave out 2 backups" in command("list", "--since", "2026-11-04").err
     assert "leave out" not in command("list").err

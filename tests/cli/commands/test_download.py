@@ -43,7 +43,7 @@ def test_an_unproven_one_is_proven_by_itself(command: Command, world: World, pla
     name = Path(world.add(0, proven=False)).name
     answer = command("download", name, str(place / "a.snap"))
     assert answer.code == 0
-    assert "has no receipt: proven by its own checksums alone" in answer.err
+    assert "has no receipt: verified against its internal checksums only" in answer.err
 
 
 @pytest.mark.parametrize("place_of_fault", [-20, 200])

@@ -226,7 +226,7 @@ def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
     key = take(command)
     encrypt_to(world, anna)
     answer = command("restore", "--key", key, "--yes")
-    assert (answer.code, "no given identity decrypts it" in answer.err) == (0, True)
+    assert (answer.code, "none of the given identities can decrypt it" in answer.err) == (0, True)
     assert [each[-9:] for each in world.files() if "pre-restore" in each and ".json" not in each] == [
         ".snap.age"
     ]
@@ -351,7 +351,7 @@ def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
     with (world.folder / "two" / f"{key}.age").open("ab") as file:
         file.write(b"more")
     changed = command("copy", "--into", "two")
-    assert (changed.code, "somebody changed" in changed.out + changed.err) == (6, True)
+    assert (changed.code, "one of them was modified" in changed.out + changed.err) == (6, True)
 
 
 def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna):

@@ -84,10 +84,10 @@ def test_a_copy_says_how_many_the_new_recipient_cannot_open(command, world, anna
     for _ in range(2):
         answer = command("copy", *into, "--encrypt-to", ben.recipient, config=None)
         assert answer.code == 0
-        assert f"warning: {ben.recipient} cannot open 2 of " in answer.err
+        assert f"warning: {ben.recipient} cannot decrypt 2 of " in answer.err
     assert len(list((world.folder / "tape").rglob("*.snap.age"))) == 3
     back = command("copy", *into, "--encrypt-to", anna.recipient, config=None)
-    assert f"{anna.recipient} cannot open 1 of 3 encrypted backups" in back.err
+    assert f"{anna.recipient} cannot decrypt 1 of 3 encrypted backups" in back.err
 
 
 def test_so_does_a_copy_between_the_targets_of_a_document(command, world, anna, ben):
@@ -96,9 +96,9 @@ def test_so_does_a_copy_between_the_targets_of_a_document(command, world, anna, 
     take(command)
     encrypt_to(world, anna, ben, secondaryTargets=[{"name": "off", "target": place(world, "off")}])
     (warning,) = command("backup", "-o", "json").json["warnings"]
-    assert f"{ben.recipient} cannot open 1 of 2 encrypted backups" in warning
+    assert f"{ben.recipient} cannot decrypt 1 of 2 encrypted backups" in warning
     assert command("backup", "-o", "json").json["warnings"] == []
-    assert f"{ben.recipient} cannot open 1 of 3 encrypted backups" in command("copy").err
+    assert f"{ben.recipient} cannot decrypt 1 of 3 encrypted backups" in command("copy").err
 
 
 def test_plain_copies_beside_encrypted_ones_are_told(command, world, anna):
@@ -124,7 +124,7 @@ def test_other_recipients_are_counted_among_many_copies(command, world, anna, be
     into = ("--into", (world.folder / "tape").as_uri(), "--encrypt-to")
     assert command("copy", *into, anna.recipient).code == 0
     assert "warning" not in command("copy", *into, anna.recipient).err
-    assert "cannot open 40 of 40" in command("copy", *into, ben.recipient).err
+    assert "cannot decrypt 40 of 40" in command("copy", *into, ben.recipient).err
 
 
 @pytest.fixture

@@ -38,7 +38,7 @@ def test_copy_reads_from_every_trusted_target(command, targets):
         assert command("copy", "--into", "offsite").code == 5
     assert targets.names("offsite") == {first, own}
     with targets.down("spare"):
-        assert "backups that only it has were not copied" in command("copy", "--into", "offsite").err
+        assert "backups only it has were not copied" in command("copy", "--into", "offsite").err
         assert command("copy", "--into", "primary").code == 5
     assert command("copy", "--into", "primary").code == 0
     assert targets.names("primary") == {first, own}

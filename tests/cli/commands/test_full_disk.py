@@ -37,5 +37,5 @@ def test_unpin_and_prune_by_age(command, world, what):
         check=False,
     )
     assert done.returncode == 0, done.stderr
-    assert "it was not recorded: no space left" in done.stderr
+    assert "will not reflect it: no space left" in done.stderr
     assert json.loads(done.stdout[done.stdout.index("{") :])["outcome"]["dropped"] == keys[:2]

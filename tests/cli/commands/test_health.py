@@ -69,7 +69,7 @@ def test_a_spoiled_backup_is_no_recent_backup(add, health, command, spoil, code)
     spoil(spoiled, command)
     answer = health()
     assert answer.code == 2
-    assert answer.out.startswith("CRITICAL: default/prod BackupOverdue: the last good backup is of ")
+    assert answer.out.startswith("CRITICAL: default/prod BackupOverdue: the last good backup was taken at ")
     assert spoiled.name in answer.out
     add(2)
     assert health().code == code

@@ -142,7 +142,7 @@ def test_the_right_to_write_ends_no_hold(command, second, world, keys):
     shutil.copy(kept, pin)
     assert ("pinned", keys[0]) in second.copy()
     found = report(command)
-    assert (found["releases"], found["rejected"][0]["why"][:16]) == ([], "the hold goes on")
+    assert (found["releases"], found["rejected"][0]["why"][:24]) == ([], "the hold is still active")
 
 
 @pytest.mark.parametrize("obstacle", ["unsigned", "denied", ""])
@@ -206,8 +206,8 @@ def test_the_report_says_what_it_does_not_cover(command, world):
         point = command("report", "--since", "10d", "-o", "json").json["recoveryPoint"]
         assert (point["seconds"], point["uncoveredSeconds"]) == (2 * 86400, 7 * 86400)
         recent = command("report", "--since", "2d").out
-    assert "the whole time" in recent
-    assert "1 backup taken and last checked before this time" in recent
+    assert "the whole period" in recent
+    assert "1 backup taken and last checked before this period" in recent
 
 
 def test_a_selection_does_not_skip_a_shrunk_backup(command, world, second, keys):

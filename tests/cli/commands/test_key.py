@@ -54,7 +54,7 @@ def test_latest_is_the_newest_signed_backup(command: Command, world: World, publ
     answer = command("show", "latest")
     assert f"key             {key}" in answer.out
     assert "signed by       the trusted key " in answer.out
-    assert f"warning: skipped the backup {unsigned}: it is not signed" in answer.err
+    assert f"warning: skipped the backup {unsigned}: the backup is not signed" in answer.err
 
 
 @pytest.mark.usefixtures("server")

@@ -126,7 +126,7 @@ def test_the_third_copy_follows_the_second(command, world, key):
     for folder in ("target", "far", "last"):
         flip(world.folder / folder / key.replace(key.rpartition("/")[2], older(world)), -6)
     failed = command("inspect", older(world))
-    assert (failed.code, failed.complaint.count("failed, too")) == (6, 2)
+    assert (failed.code, failed.complaint.count("also failed")) == (6, 2)
 
 
 def older(world):
@@ -271,7 +271,7 @@ def test_a_hung_target_that_decides_nothing_is_not_awaited(command, world, hung)
     (world.target / key).unlink()
     answer = command("inspect", "latest")
     assert (answer.code, STANDS_IN in answer.err) == (0, True)
-    assert ("hung is slow to answer" in answer.err, "did not answer" in answer.err) == (True, False)
+    assert ("hung is slow to answer" in answer.err, "is unavailable" in answer.err) == (True, False)
 
 
 def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, world, hung):
@@ -282,7 +282,7 @@ def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, 
     add_target(world, hung, "hung")
     add_target(world, place(world, "far"))
     answer = command("inspect", "latest")
-    assert (answer.code, printed(answer.err)[-1], "did not answer" in answer.err) == (5, "far", False)
+    assert (answer.code, printed(answer.err)[-1], "is unavailable" in answer.err) == (5, "far", False)
 
 
 @pytest.mark.parametrize("task", ["scrub", "prune", "copy", "backup"])

@@ -136,7 +136,7 @@ def test_every_command_names_them(command: Command, line: str) -> None:
     answer = command(*line.split(), config=None)
     assert answer.code == 1
     assert (
-        "NotASnapshot: cannot read F: it is a snapshot of Consul; restore it with consul" in answer.complaint
+        "NotASnapshot: cannot read F: this is a Consul snapshot; restore it with consul" in answer.complaint
     )
 
 

@@ -140,4 +140,4 @@ def test_a_refused_deletion_ends_in_the_stores_own_reason(
     assert answer.code == 5
     assert answer.complaint.startswith(f"bao-backup: {reason}: prune s3://b/default/prod: 1 not deleted")
     assert oldest in answer.complaint
-    assert "the next run tries again" in answer.complaint
+    assert "the next run will retry" in answer.complaint

@@ -62,7 +62,7 @@ def test_list_says_where_each_backup_is(command, world, targets):
     ] == [first]
     shutil.rmtree(near.target)
     answer = command("list", "-o", "json")
-    assert (answer.json["silentTargets"], "near did not answer" in answer.err) == (["near"], True)
+    assert (answer.json["silentTargets"], "near is unavailable" in answer.err) == (["near"], True)
 
 
 def test_only_trusted_targets_decide_what_is_latest(command, world, targets):
@@ -197,7 +197,7 @@ def test_the_page_of_the_report_has_every_target(command, world, targets):
     answer = command("report", "-o", "html", "--since", "2000-01-01")
     _, primary, of_near, of_far = answer.out.split("<h2>Measured in the target ")
     assert (first in primary, own in primary, own in of_near) == (True, False, True)
-    assert (answer.code, "Not known" in of_far, str(far.target) in of_far) == (5, True, True)
+    assert (answer.code, "Unknown" in of_far, str(far.target) in of_far) == (5, True, True)
 
 
 def test_the_page_of_the_report_needs_no_primary(command, world, targets):
@@ -208,7 +208,7 @@ def test_the_page_of_the_report_needs_no_primary(command, world, targets):
     answer = command("report", "-o", "html", "--since", "2000-01-01")
     top, of_near, primary, _ = answer.out.split("<h2>Measured in the target ")
     assert (answer.code, "verdict unknown" in top, own in of_near) == (5, True, True)
-    assert (primary.startswith("primary"), "Not known" in primary) == (True, True)
+    assert (primary.startswith("primary"), "Unknown" in primary) == (True, True)
     for each in (near, far):
         shutil.rmtree(each.target)
     answer = command("report", "-o", "html")

@@ -76,7 +76,7 @@ def test_a_program_repairs_with_the_identities_of_the_source(command, world, ann
     key = take(command)
     (world.target / key).unlink()
     primary, url = api.open_catalogue(world.target.as_uri(), "prod"), (world.folder / "off").as_uri()
-    with pytest.raises(api.BaoBackupError, match="no identity is given"):
+    with pytest.raises(api.BaoBackupError, match="no identity was given"):
         api.open_catalogue(url, "prod").copy(primary)
     api.open_catalogue(url, "prod", identities=[anna.identity]).copy(primary)
     assert primary.verify(key).key == key

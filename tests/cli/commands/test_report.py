@@ -79,7 +79,7 @@ def test_a_table_for_people(command: Command, since: str) -> None:
     facts = {line[:12].strip(): line[12:].strip() for line in head.splitlines()}
     assert facts["taken"] == "3 backups, 3 of them good"
     assert facts["drilled"] == "1 backup"
-    assert facts["RTO"].startswith("15s, in the drill of ")
+    assert facts["RTO"].startswith("15s, in the drill at ")
     assert facts["signatures"] == "not checked: no trusted key was given"
     rows = table.splitlines()
     assert len(rows) == 4
@@ -137,13 +137,13 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
     ("objectives", "days", "verdict"),
     [
         ({}, 900, "1 of 1 objective missed"),  # by the schedule
-        ({"maxAge": "9000d", "maxDrillAge": "2h"}, 900, "All objectives are met now"),
+        ({"maxAge": "9000d", "maxDrillAge": "2h"}, 900, "All objectives are currently met"),
         ({"maxAge": "9000d", "maxDrillAge": "30m"}, 900, "1 of 2 objectives missed"),
         ({"maxAge": "9000d", "maxVerifyAge": "8d"}, 9, "1 of 2 objectives missed"),
         (
             {"maxAge": "9000d", "maxVerifyAge": "8d"},
             7,
-            "The report's time is too short to judge every objective",
+            "The report period is too short to assess every objective",
         ),
     ],
 )

@@ -87,7 +87,7 @@ def test_all_targets_fail(command, world, configure):
     (world.folder / "offsite").rmdir()
     answer = command("backup")
     assert (answer.code, str(world.target) in answer.complaint) == (5, True)
-    assert "the target offsite failed, too" in answer.err
+    assert "the target offsite also failed" in answer.err
 
 
 def test_a_target_with_a_schedule_waits_for_its_slot(command, world, configure):
@@ -115,7 +115,7 @@ def test_a_copy_names_what_its_max_age_leaves_out(command, world):
     copy = {"schedule": "@daily", "maxAge": "1h", "target": {"provider": "file", "path": str(second)}}
     world.configure(world.document(copy=copy))
     assert command("copy", "--result", "result.json").code == 0
-    assert "left out: 1 backup older than maxAge" in (world.folder / "result.json").read_text()
+    assert "skipped: 1 backup older than maxAge" in (world.folder / "result.json").read_text()
 
 
 def test_health_counts_a_fallback_and_warns_of_each_target(command, world, configure):
@@ -154,5 +154,5 @@ def test_the_older_field_gets_copies_from_cron(command, world):
     alone = command("backup", "--target-name", "primary", "-o", "json").json["key"]
     assert backups(world, "copy") == set()
     first, second = (command("backup", "-o", "json") for _ in range(2))
-    assert "left out: 1 backup older than maxAge" in first.err
+    assert "skipped: 1 backup older than maxAge" in first.err
     assert (second.code, backups(world, "copy")) == (0, {alone, first.json["key"]})

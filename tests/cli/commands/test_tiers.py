@@ -149,7 +149,7 @@ def test_retention_keeps_a_backup_whose_receipt_is_archived(world, bucket, comma
     bucket.archive(cold, unread, f"{unread}.json")
     configure(world, bucket, retention={"maxCount": 1})
     answer = command("prune")
-    assert (answer.code, "its receipt is archived, so it is kept" in answer.err) == (5, True), answer.err
+    assert (answer.code, "kept because its receipt is archived" in answer.err) == (5, True), answer.err
     assert {name for name in world.files() if name.endswith(".snap")} == {unread, new}
     (newest,) = old_backups(world, 1, LONG_AGO + 3)
     bucket.classes = {f"{newest}.json": "GLACIER"}
@@ -165,7 +165,7 @@ def test_copy_leaves_out_old_archived_backups(world, bucket, command):
     assert command(*into).code == 5
     bucket.classes.pop(new)
     answer = command(*into)
-    assert (answer.code, f"left out: 1 archived backup, as {old}" in answer.err) == (0, True)
+    assert (answer.code, f"skipped: 1 archived backup, such as {old}" in answer.err) == (0, True)
 
 
 @pytest.mark.parametrize("suffix", ["", ".json"], ids=["backup", "receipt"])
@@ -247,7 +247,7 @@ def test_pin_claims_no_rule_that_it_has_not_seen(world, bucket, command):
     assert command("pin", key).err == ""
     bucket.rules = None
     said = command("pin", key).err
-    assert "rules are unknown: these credentials may not read them" in said
+    assert "rules are unknown: these credentials lack permission to read them" in said
     assert "would delete" not in said
 
 

@@ -174,7 +174,7 @@ def test_a_missing_field_has_a_line(command: Command, world: World, line: str) -
 
 def test_a_manager_reads_no_standard_input(command: Command) -> None:
     """It says why, and does not look for a file of that name."""
-    assert "standard input cannot change" in command("serve", config=Path("-")).complaint
+    assert "cannot use standard input" in command("serve", config=Path("-")).complaint
 
 
 def test_a_named_pipe_is_not_called_missing(command, world):

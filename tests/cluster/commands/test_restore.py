@@ -169,7 +169,7 @@ def test_what_the_status_shows_of_restores(site: Site) -> None:
     answer = status(site, "--namespace", site.namespace)
     assert (answer.code, answer.err) == (0, "")
     *lines, note = answer.out.splitlines()[3:]
-    assert note.startswith("not checked: whether a manager runs")
+    assert note.startswith("not checked: whether a manager is running")
     assert lines[0].split() == ["RESTORE", "CLUSTER", "PHASE", "ASKED", "BACKUP", "WHY"]
     shown = {line.split()[0].rpartition("/")[2]: line for line in lines[1:]}
     assert set(shown) == {"waits", "done"}

@@ -113,7 +113,7 @@ def test_the_way_back_from_a_secondary_target(site):
 
 def test_a_refusal_of_the_job_becomes_a_command(site):
     """The Job's hint names a field."""
-    hint = f"for the fuller one, {DocumentAdvice().restore_key(f'vault/prod/{KEY}')}"
+    hint = f"for the one with more data, {DocumentAdvice().restore_key(f'vault/prod/{KEY}')}"
     site.node.decide(site.namespace, "bao", pod_fates.Fails("BackupUnexpected", f"choose: no; {hint}", 6))
     add(site)
     with site.managed():

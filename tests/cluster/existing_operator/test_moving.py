@@ -92,7 +92,7 @@ def test_there_and_back(site, tmp_path) -> None:
                 # With the rights of the manager's account: what it cannot see is not called absent.
                 code, found = check(site, site.plane.service_account_kubeconfig(ACCOUNT, own))
                 assert (code, found.count("NotPermitted")) == (0, 3), found
-                assert "manager Skipped not checked: whether a manager runs" in found
+                assert "manager Skipped not checked: whether a manager is running" in found
                 code, found = check(site)
                 assert (code, "operator Passed" in found, f"{own}.bao-backup" in found) == (0, True, False)
                 assert "no manager has seen it" not in found

@@ -74,7 +74,10 @@ def test_health_after_an_uninstall(installed):
     plane = installed.plane
     assert installed.call("uninstall", "bao-backup")[0] == 0
     health = ask(plane.kubeconfig, "health", "--namespace", TEAM)
-    assert (health.code, f"the release {NAMESPACE}/bao-backup was uninstalled" in health.out) == (2, True)
+    assert (health.code, f"the manager's release {NAMESPACE}/bao-backup was uninstalled" in health.out) == (
+        2,
+        True,
+    )
     restore = ask(plane.kubeconfig, "restore", "--cluster", f"{TEAM}/bao", "--latest", "--yes")
     assert (restore.code, "install the chart again" in restore.err) == (1, True), restore.err
     assert plane.request("GET", RESTORES.format(TEAM)).json()["items"] == []
@@ -95,6 +98,6 @@ def test_health_after_an_uninstall(installed):
         (("check", "--cluster", f"{TEAM}/bao"), 0),
     ):
         response = ask(reader, *words)
-        assert (response.code, "not checked: whether a manager runs" in response.out) == (code, True), (
+        assert (response.code, "not checked: whether a manager is running" in response.out) == (code, True), (
             response
         )

@@ -84,7 +84,7 @@ def test_a_failed_slot(shared_site: Site, operator: Operator) -> None:
     again = datetime.fromisoformat(attempt["retryAt"]) - datetime.fromisoformat(backup["lastFailureTime"])
     assert timedelta(seconds=58) < again < timedelta(seconds=62)
     assert "operationLock" not in site.status(cluster)
-    assert "tried again at" in site.until_told("BackupFailed", cluster)[0]
+    assert "retrying at" in site.until_told("BackupFailed", cluster)[0]
     # Its retries would fail during later tests.
     site.until_settled(cluster)
     site.delete(f"{CLUSTERS.format(site.namespace)}/{cluster}")

@@ -20,7 +20,7 @@ from tests.harness.kubernetes.api_request import Match
 pytestmark = pytest.mark.servers
 
 LEASES = Match(resource="leases")
-LEADING = "leading: this replica has the Lease"
+LEADING = "leading: this replica holds the Lease"
 #: A replica reads the Lease every 2 s, and it lasts 15 s. Reads are counted: a busy machine makes no more.
 READS_OF_A_LEASE = 9
 

@@ -140,7 +140,7 @@ def test_fields_of_a_later_minor_change_are_accepted() -> None:
 def test_another_version_is_refused_by_its_number(version: int) -> None:
     """Even if nothing else of it could be read."""
     error = refusal(json.dumps({"receipt": version, "new": True}).encode())
-    assert error.why == f"its version is {version}, known is 1"
+    assert error.why == f"unsupported version {version}, expected 1"
     assert error.reason == "ReceiptTooNew"
     assert error.hint == "use the version of bao-backup that wrote the receipt, or a newer one"
 
@@ -148,7 +148,7 @@ def test_another_version_is_refused_by_its_number(version: int) -> None:
 def test_a_receipt_of_another_backup_is_refused() -> None:
     """A copied or renamed receipt proves nothing here."""
     other = KEY.replace("02-00", "03-00")
-    assert refusal(changed(key=other)).why == f"it belongs to another backup, {other}"
+    assert refusal(changed(key=other)).why == f"the receipt belongs to another backup, {other}"
 
 
 @pytest.mark.parametrize("made_in", ["team/default/prod", "a/b/default/prod"])
@@ -166,7 +166,7 @@ def test_a_moved_receipt_names_its_backup_where_it_is(made_in) -> None:
 def test_a_move_keeps_namespace_and_cluster(folder) -> None:
     """Only the path prefix may differ."""
     other = f"{folder}/{KEY.rpartition('/')[2]}"
-    assert refusal(changed(key=other)).why == f"it belongs to another backup, {other}"
+    assert refusal(changed(key=other)).why == f"the receipt belongs to another backup, {other}"
 
 
 JUNK: dict[str, bytes] = {

@@ -115,9 +115,9 @@ TABLE = """
 - 2025-02-01           : older than 24h
 
 ## Unproven ones do not count, and count does not drop them | max_count=1
-+ 1h unproven          : unproven, and only age drops these
++ 1h unproven          : unproven, and only maxAge drops these
 + 2h                   : newest good backup, within the newest 1
-+ 900h unproven        : unproven, and only age drops these
++ 900h unproven        : unproven, and only maxAge drops these
 - 3h                   : not among the newest 1
 
 ## Unproven ones go by age | max_age=48h
@@ -166,10 +166,10 @@ TABLE = """
 - 49h                  : not among the newest 1, older than 48h
 
 ## Backups before upgrades are neither counted nor dropped | max_count=1 max_age=48h
-+ 1h pre-upgrade       : the policy does not name the pre-upgrade class
++ 1h pre-upgrade       : the policy has no rule for the pre-upgrade class
 + 2h                   : newest good backup, within the newest 1, not older than 48h
 - 3h                   : not among the newest 1
-+ 900h pre-upgrade     : the policy does not name the pre-upgrade class
++ 900h pre-upgrade     : the policy has no rule for the pre-upgrade class
 
 ## unless the policy names them | pre_upgrade.max_count=1
 + 1h pre-upgrade       : newest good backup, within the newest 1
@@ -194,14 +194,14 @@ TABLE = """
 
 ## A class that nobody knows stays | max_count=1 pre_upgrade.max_count=1
 + 1h                   : newest good backup, within the newest 1
-+ 900h by-hand         : the policy does not name the by-hand class
++ 900h by-hand         : the policy has no rule for the by-hand class
 
 ## What was there before a restore stays, and takes nobody's place | max_count=1 pre_upgrade.max_count=1
-+ 1h pre-restore       : the policy does not name the pre-restore class
++ 1h pre-restore       : the policy has no rule for the pre-restore class
 + 2h                   : newest good backup, within the newest 1
 + 3h pre-upgrade       : newest good backup, within the newest 1
 - 4h                   : not among the newest 1
-+ 900h pre-restore     : the policy does not name the pre-restore class
++ 900h pre-restore     : the policy has no rule for the pre-restore class
 """
 
 

@@ -33,7 +33,7 @@ def message(*findings, **more):
 def test_a_sealed_server_is_to_be_unsealed():
     """The page is linked only if its address is known."""
     first, second, *_ = message(SEALED).text.splitlines()
-    assert first == "The backup of ns/c0 fails: the server is sealed, down or without a leader."
+    assert first == "Backups of ns/c0 are failing: the server is sealed, is down or has no leader."
     assert second.startswith("What to do: unseal")
     assert "page" not in message(SEALED).text
     linked = json.loads(message(SEALED, page="https://backups.example/").to_json())

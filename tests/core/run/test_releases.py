@@ -113,7 +113,7 @@ def test_this_executor_refuses_what_an_older_manager_wrote(
     with pytest.raises(ConfigurationError) as raised:
         read(RECORDED[number][command])
     assert (
-        f"_CONFIG has settings of format {number}, and this release reads format {FORMAT}" in raised.value.why
+        f"_CONFIG has settings of format {number}, but this release reads format {FORMAT}" in raised.value.why
     )
     assert "same release" in raised.value.hint
 

@@ -72,7 +72,7 @@ def test_a_signal_while_the_run_waits_for_a_leader() -> None:
 
 
 @pytest.mark.parametrize(
-    "words", ["the leader is", "streaming into", "attempt 1 failed", "reading the backup again"]
+    "words", ["the leader is", "streaming into", "attempt 1 failed", "reading the backup back"]
 )
 def test_a_signal_at_a_named_point(words: str) -> None:
     """Before the login, before the first byte, between two tries, while it is read back."""
@@ -117,7 +117,7 @@ def test_the_deadline_in_mid_stream() -> None:
     site.reporter.at_bytes = (5000, lambda: site.clock.pass_(60))
     error = ended(site)
     assert isinstance(error, DeadlineError)
-    assert (error.reason, error.why) == ("DeadlineExceeded", "its deadline of 60 s passed")
+    assert (error.reason, error.why) == ("DeadlineExceeded", "timed out after 60 s")
     assert KEY not in site.visible()
 
 

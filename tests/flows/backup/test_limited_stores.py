@@ -104,7 +104,7 @@ def test_conditions_are_ignored() -> None:
 def test_conditions_are_refused() -> None:
     """Each run on such a store reports it, and its backup counts."""
     taken = Site().flow(store=UnconditionalStore()).take()
-    assert any("refuses conditional writes" in warning for warning in taken.warnings)
+    assert any("rejects conditional writes" in warning for warning in taken.warnings)
 
 
 def test_an_object_of_another_size_is_not_read_back() -> None:

@@ -30,7 +30,7 @@ def test_a_store_that_lists_another_place() -> None:
     site = Site()
     store = LateStore(site.store)
     store.late = 1000
-    with pytest.raises(StorageError, match="is not listed: no command finds it"):
+    with pytest.raises(StorageError, match="is missing from the listing, so no command can find it"):
         site.flow(store=store).take()
 
 

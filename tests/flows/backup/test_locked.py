@@ -64,7 +64,7 @@ def test_a_lock_that_the_document_does_not_know_any_more() -> None:
     site = LockingSite()
     assert site.pruned(RetentionPolicy(max_count=1)) == ((), ())
     (told,) = site.locked
-    assert f"{KEY}: it is locked until 2026-11-25 02:00:07 UTC" in told
+    assert f"{KEY}: the backup is locked until 2026-11-25 02:00:07 UTC" in told
     assert site.proven() == {KEY, LATER}
 
 

@@ -259,7 +259,7 @@ def test_a_receipt_that_cannot_be_written_back_is_told() -> None:
     told: list[BaoBackupError] = []
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
     outcome = prune.carry_out(FaultyStore(site.store, faults), plan, on_failure=told.append)
-    assert outcome.failed == (f"{EARLIER}: no; nor could its receipt be written back: 503",)
+    assert outcome.failed == (f"{EARLIER}: no; restoring its receipt also failed: 503",)
     assert isinstance(told[0], StorageDeniedError)
     assert "bao-backup verify" in told[0].hint
     assert EARLIER in site.visible()
@@ -376,7 +376,7 @@ def test_nothing_is_dropped_for_a_backup_that_is_damaged_meanwhile() -> None:
         VerifyFlow("default", "prod", site.store, site.context).verify(newest.backup.key)
     outcome = prune.carry_out(site.store, plan)
     assert outcome.dropped == ()
-    assert all("found to be damaged since" in line for line in outcome.failed)
+    assert all("found damaged after" in line for line in outcome.failed)
     assert len(site.proven()) == 5
 
 
@@ -420,9 +420,7 @@ def test_a_run_that_must_end_waits_for_one_receipt_that_cannot_be_written_back()
     outcome = prune.carry_out(Away(site.store), replace(plan, decisions=many), site.stop)
     assert len(outcome.failed) == 50
     assert 1 <= len(tried) <= CONCURRENCY
-    assert all(
-        failed.endswith("nor could its receipt be written back: no answer") for failed in outcome.failed
-    )
+    assert all(failed.endswith("restoring its receipt also failed: no answer") for failed in outcome.failed)
     assert len(site.proven()) == 6
 
 

@@ -141,7 +141,7 @@ def test_with_clocks_that_differ_nothing_is_deleted(seconds: int, refused: bool)
     if not refused:
         refuse_wrong_clock(offset, "store")
         return
-    with pytest.raises(StorageError, match="nothing is deleted") as caught:
+    with pytest.raises(StorageError, match="nothing was deleted") as caught:
         refuse_wrong_clock(offset, "store")
     assert isinstance(caught.value, StorageClockError)
 

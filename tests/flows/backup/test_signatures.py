@@ -96,7 +96,7 @@ def test_a_signed_backup_is_trusted(site: SignedSite) -> None:
     """The key's id tells who signed it; without a signature it is refused."""
     (key,) = site.trusted()
     assert signer_of(site.store, site.receipt(KEY), [key]) == key.key_id
-    with pytest.raises(UntrustedBackupError, match="it is not signed"):
+    with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
         signer_of(site.store, site.receipt(EARLIER), [key])
 
 

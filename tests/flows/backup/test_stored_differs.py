@@ -112,7 +112,7 @@ def test_reading_back_shows_progress() -> None:
     """A person sees that the run continues after the upload."""
     site = Site()
     site.run(verify=VerifyLevel.FULL)
-    assert site.reporter.words[-1] == "reading the backup again"
+    assert site.reporter.words[-1] == "reading the backup back to verify it"
 
 
 def test_what_cannot_be_taken_back_is_told() -> None:

@@ -152,9 +152,9 @@ def test_a_statement_of_a_key_that_is_not_trusted_does_not_count(site: Attested,
 @pytest.mark.parametrize(
     ("name", "why"),
     [
-        (NAME._replace(moment=SLOT + timedelta(days=30)), "its time is not that of its name"),
-        (NAME._replace(backup=EARLIER), "it is about another backup"),
-        (NAME._replace(what=AttestationKind.VERIFIED), "it is a statement of another type"),
+        (NAME._replace(moment=SLOT + timedelta(days=30)), "the attestation's time does not match its name"),
+        (NAME._replace(backup=EARLIER), "the attestation belongs to another backup"),
+        (NAME._replace(what=AttestationKind.VERIFIED), "unexpected statement type"),
     ],
     ids=["replayed", "swapped", "of another kind"],
 )

@@ -35,7 +35,7 @@ def test_a_backup_without_a_receipt_is_proven_by_itself() -> None:
     site = Site()
     site.store.put(KEY, iter([snapshot(5)]))
     assert fetch(site, KEY) == snapshot(5)
-    assert site.reporter.words[0] == f"{KEY} has no receipt: proven by its own checksums alone"
+    assert site.reporter.words[0] == f"{KEY} has no receipt: verified against its internal checksums only"
 
 
 def spoilt(site: Site, body: bytes) -> None:

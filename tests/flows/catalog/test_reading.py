@@ -88,7 +88,7 @@ def test_records_of_an_unknown_format_are_no_damage(state: bytes) -> None:
             archive.addfile(member, io.BytesIO(body))
     site = Site()
     stored = site.store.put("later.snap", iter([file.getvalue()]))
-    with pytest.raises(NotASnapshotError, match="its checksums are right"):
+    with pytest.raises(NotASnapshotError, match="the checksums match"):
         list(SnapshotReading(open_source(site.store, stored, site.context)))
 
 

@@ -55,7 +55,7 @@ def test_it_names_the_key_of_each_signature(site: SignedSite) -> None:
         (KEY, True, key.key_id),
         (EARLIER, False, ""),
     ]
-    assert made.backups[2].why == "it is not signed"
+    assert made.backups[2].why == "the backup is not signed"
     assert [each.signed_by for each in made.backups[1].findings] == [key.key_id]
     assert made.recovery_time is not None
     assert (made.recovery_time.key, made.recovery_time.seconds) == (KEY, 15.2)
@@ -95,11 +95,16 @@ def test_a_backup_that_its_keys_opened(site: SignedSite, unreadable: int, truste
 def test_forged_and_misplaced_statements_are_named(site: SignedSite, tmp_path: Path) -> None:
     """Of another key, about other bytes, copied under another time, or from the future."""
     foreign, _ = make_key(tmp_path, "foreign")
-    names = {say_drilled(site, KEY, foreign): "no trusted key signed it, or not within the key's validity"}
-    names[say_drilled(site, LATER, site.signing_key, "ab" * 32)] = "it is about other bytes"
+    names = {say_drilled(site, KEY, foreign): "no trusted key signed it within the key's validity period"}
+    names[say_drilled(site, LATER, site.signing_key, "ab" * 32)] = (
+        "the attestation's digest does not match the backup"
+    )
     site.clock.pass_(60)
     genuine = say_drilled(site, KEY, site.signing_key)
-    for minutes, why in ((-30, "its time is not that of its name"), (30, "its time is in the future")):
+    for minutes, why in (
+        (-30, "the attestation's time does not match its name"),
+        (30, "the attestation is dated in the future"),
+    ):
         moment = site.clock.now() + timedelta(minutes=minutes)
         name = attestation_key(KEY, AttestationKind.DRILLED, moment)
         site.store.create(name, site.body(genuine))
@@ -129,5 +134,5 @@ def test_a_backup_that_somebody_deleted_is_named(site: SignedSite) -> None:
     site.store.delete(LATER)
     made = report(site)
     assert (made.backups[0].key, made.backups[0].good) == (LATER, False)
-    assert made.backups[0].why == "somebody deleted it, and left its receipt"
+    assert made.backups[0].why == "it was deleted, and only its receipt remains"
     assert made.totals.good == 1

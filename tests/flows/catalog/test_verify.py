@@ -198,7 +198,7 @@ def test_a_backup_is_whole_also_where_nothing_can_be_written() -> None:
     store = FaultyStore(site.store, [Fault("create", StorageDeniedError("create", "403"))])
     verified = verifier(site, store).verify(EARLIER)
     assert verified.verdict is VerifyVerdict.PROVEN
-    assert verified.message == "whole, but the time of this reading was not written: 403"
+    assert verified.message == "intact, but the verification could not be recorded: 403"
 
 
 def test_retention_keeps_a_good_backup_in_place_of_a_damaged_one() -> None:

@@ -46,7 +46,7 @@ def test_a_manager_tells_the_warnings_of_its_runs():
             scene.dispatcher.step(Fleet(START + timedelta(seconds=scene.seconds), (cluster,)), scene.inboxes)
             scene.dispatcher.wait(30)
     (message,) = scene.inboxes["ops"]
-    assert ("the scrub warns: 3 backups not read in time" in message.text, world.status.run_warnings) == (
+    assert ("the scrub warned: 3 backups not read in time" in message.text, world.status.run_warnings) == (
         True,
         (),
     )

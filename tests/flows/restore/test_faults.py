@@ -376,7 +376,7 @@ def test_what_is_not_the_backup_is_refused_before_the_server_hears_of_it(what: s
     with pytest.raises(BaoBackupError) as caught:
         site.run()
     assert caught.value.exit_code == 6
-    assert "it is recorded as damaged" in caught.value.hint
+    assert "the backup is now marked as damaged" in caught.value.hint
     assert site.bao.calls == []
     assert (site.data(), site.cluster.submissions, site.way_back()) == ("new", 0, [])
 
@@ -392,7 +392,7 @@ def test_what_changes_between_proof_and_stream_is_cut_off(what: str, etag_stays:
     # Bytes of another length than the store describes are no evidence against the object.
     confirmed = etag_stays and len(spoilt(site)[what]) == len(site.old)
     assert caught.value.exit_code == (6 if confirmed else 5)
-    assert ("it is recorded as damaged" in caught.value.hint) == confirmed
+    assert ("the backup is now marked as damaged" in caught.value.hint) == confirmed
     assert (site.data(), site.cluster.applied) == ("new", [])
     assert site.cluster.submissions == 1
     assert len(site.way_back()) == 1

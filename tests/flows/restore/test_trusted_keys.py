@@ -44,7 +44,7 @@ def test_the_newest_trusted_backup_is_restored(site: RestoreSite, before: bool) 
     wanted = BackupChoice(before=site.clock.now()) if before else LATEST
     restored = site.run(choice=wanted)
     assert restored.key == EARLIER
-    assert f"{LATER} is newer and was passed over: it is not signed" in restored.warnings
+    assert f"{LATER} is newer and was passed over: the backup is not signed" in restored.warnings
     site.check(data="old", submissions=1, safety=True)
 
 
@@ -58,7 +58,7 @@ def test_without_trusted_keys_the_newest_one_counts(site: RestoreSite) -> None:
 @pytest.mark.parametrize("key", [LATER, FOREIGN])
 def test_a_named_backup_that_is_not_signed_is_refused(site: RestoreSite, key: str) -> None:
     """Before the server is contacted."""
-    with pytest.raises(UntrustedBackupError, match="it is not signed"):
+    with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
         site.run(choice=BackupChoice(key=key))
     site.check(data="new", submissions=0, safety=False)
 
@@ -109,7 +109,7 @@ def test_the_way_back_is_signed(site: RestoreSite) -> None:
 
 
 def test_a_file_has_no_signature(site: RestoreSite, tmp_path: Path) -> None:
-    """A warning says that it is not signed, unless its digest is given."""
+    """A warning says that the backup is not signed, unless its digest is given."""
     file = tmp_path / "vault.snap"
     file.write_bytes(site.old)
     for digest, warned in (("", True), (sha256(site.old), False)):

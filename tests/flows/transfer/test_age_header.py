@@ -49,7 +49,7 @@ def test_the_largest_header_of_accepted_recipients_opens(tmp_path):
 def test_a_header_that_never_ends(anna, start, piece):
     """No more than the limit is read."""
     pieces = repeat(piece * 100, 10 * MAX_HEADER_BYTES)
-    with pytest.raises(ArchiveError, match="header does not end"):
+    with pytest.raises(ArchiveError, match="header exceeds"):
         list(decrypt(chain([AGE_MAGIC + start], pieces), identities_in([anna.identity]), "it"))
     assert (10 * MAX_HEADER_BYTES - pieces.__length_hint__() - 1) * 100 * len(piece) <= MAX_HEADER_BYTES
 
@@ -61,7 +61,7 @@ def test_a_header_that_never_ends(anna, start, piece):
 )
 def test_a_header_that_ends_too_late(anna, stanzas):
     """Its end is in the first chunk."""
-    with pytest.raises(ArchiveError, match="header does not end"):
+    with pytest.raises(ArchiveError, match="header exceeds"):
         list(decrypt([AGE_MAGIC + stanzas + END + bytes(100)], identities_in([anna.identity]), "it"))
 
 

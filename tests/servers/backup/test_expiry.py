@@ -97,5 +97,5 @@ def test_the_ends_of_certificates_and_of_the_signing_key(site, in_bucket, server
     assert [words.partition(" expires")[0] for _, words in warned(checked)] == [
         "the CA of the server's certificate",
         "the client certificate",
-        "the trust in the signing key",
+        "the signing key's trustedKeys entry",
     ]

@@ -171,7 +171,7 @@ def test_two_targets_fail(openbao, site, in_bucket, in_folder, spare, proxy, dri
     )
     shown = site.run("show", NAME, "latest", "--output", "json")
     assert shown.json["key"] == key
-    assert all(f"the target {name} did not answer" in shown.err for name in ("primary", "second"))
+    assert all(f"the target {name} is unavailable" in shown.err for name in ("primary", "second"))
     shutil.move(site.folder.parent / "away", in_folder.path)
     if driver is Serve:
         manager.manager.running.signal(signal.SIGTERM)

@@ -116,7 +116,7 @@ def test_what_may_not_be_deleted_stays_good(filled: Bucket, allowed: str) -> Non
     answer = filled.run(*words, keys=Keys(user, "secret-of-the-pruner"))
     assert answer.code == 5
     assert answer.complaint.startswith("bao-backup: StorageDenied: cannot prune ")
-    assert f"2 not deleted, the first: {filled.keys['a/x'][0]}: " in answer.complaint
+    assert f"2 not deleted, starting with {filled.keys['a/x'][0]}: " in answer.complaint
     # The object that asks the store for its time stays too: a later `check` removes it.
     left = {key for key in filled.visible() if ".bao-backup-check-" not in key}
     assert {key: filled.minio.root.get(filled.name, key) for key in left} == before

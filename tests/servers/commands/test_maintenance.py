@@ -201,7 +201,7 @@ def test_full_verification(openbao: RaftCluster, site: Site, in_bucket: BucketPl
     site.describe("full", openbao, in_bucket.target(site), verify="Full")
     ended = site.begin_job(site.job("full")).wait()
     assert_backup(in_bucket, ended)
-    assert "reading the backup again" in ended.err
+    assert "reading the backup back to verify it" in ended.err
     receipt = json.loads(in_bucket.read(f"{ended.result['key']}.json"))
     assert receipt["verification"]["level"] == ended.result["verification"] == "Full"
 

@@ -203,7 +203,7 @@ def test_verdict(
     assert bool(re.search("do not (rely|restore)", output)) == bad, output
     proxy.set()
     if bad and not recorded():
-        assert "it still counts as good" in output
+        assert "the backup still counts as good" in output
         (printed,) = re.findall(r"and run bao-backup (verify .*?\.snap)", output)
         assert command(*shlex.split(printed), config=None).code == 6
         assert recorded() == "damaged"

@@ -175,7 +175,7 @@ def decode_attestation(
 
     Raises VerificationError for a wrong attestation. An untrusted signature is not an error here.
     """
-    doing = f"read the attestation that {key} was {kind}"
+    doing = f"read the {kind} attestation of {key}"
     try:
         envelope = msgspec.json.decode(body, type=_Envelope)
         statement = msgspec.json.decode(envelope.payload, type=_Statement)
@@ -186,11 +186,11 @@ def decode_attestation(
         STATEMENT_TYPE,
         kind.predicate_type,
     ):
-        raise VerificationError(doing, f"it is a statement of another type, {statement.predicate_type}")
+        raise VerificationError(doing, f"unexpected statement type {statement.predicate_type}")
     # A copy that encrypts takes the statements of its original along, unchanged. So does a move.
     subjects = [moved_to(folder_of(key), subject.name) for subject in statement.subject]
     if subjects not in ([key], [plain_key(key)]):
-        raise VerificationError(doing, "it is about another backup")
+        raise VerificationError(doing, "the attestation belongs to another backup")
     signed = pre_authentication(envelope.payload)
     signatures = [each.sig for each in envelope.signatures]
     return Attestation(
@@ -211,7 +211,7 @@ def predicate_of(attestation: Attestation, type_: type[T]) -> T:
         return decode_json(attestation.predicate, type_)
     except (msgspec.MsgspecError, RecursionError) as error:
         doing = f"read the attestation about {attestation.key}"
-        raise VerificationError(doing, f"its predicate is wrong: {error}") from None
+        raise VerificationError(doing, f"invalid predicate: {error}") from None
 
 
 def pre_authentication(payload: bytes) -> bytes:

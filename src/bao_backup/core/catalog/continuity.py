@@ -25,8 +25,8 @@ from bao_backup.core.text import time_in_words
 Mark: TypeAlias = ShrunkBackup | ForkedBackup
 
 FORK_ADVICE = (
-    "if a restored copy of the cluster writes to this target, give it another one and back up the real "
-    "cluster; then, or after a real disaster, run bao-backup accept"
+    "if a restored clone of the cluster writes to this target, give the clone its own target and back up "
+    "the original cluster; after that, or if you recovered from a disaster, run bao-backup accept"
 )
 #: What every message about a loss says, if a restore accounts for it.
 AFTER_RESTORE = "the likely cause is the restore"
@@ -88,7 +88,7 @@ def describe_break(mark: Mark) -> str:
         behind = f"its Raft index {after.index} is behind {before.index} in {previous}"
         if after.servers == before.servers:
             return behind
-        return f"{behind} (its servers: {', '.join(after.servers)}; the other's: {', '.join(before.servers)})"
+        return f"{behind} (its servers: {', '.join(after.servers)}; before: {', '.join(before.servers)})"
     loss = f"{', '.join(area.loss_in_words for area in mark.areas)} since {previous}"
     return f"{loss}; {describe_restore(mark.restore)}" if mark.restore else loss
 
@@ -105,7 +105,7 @@ def advice_on_loss(loss: str) -> str:
     look = f"bao-backup diff {others[0]} {shrunk}" if others else f"bao-backup show {shrunk}"
     if AFTER_RESTORE in loss:
         return f"do not undo the restore if it was intended: check with {look}, and run {accept}"
-    return f"see the loss with {look}; restore what is missing, unless it was meant to go, and run {accept}"
+    return f"review the loss with {look}; restore any data deleted by mistake, and run {accept}"
 
 
 def is_caused_by(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:

@@ -35,14 +35,16 @@ def doubt_about(
     """
     theirs = receipt.cluster.id
     if cluster_id and theirs and theirs != cluster_id:
-        return Doubt(why=f"of another cluster ({theirs}) that shares this folder", keep=True)
+        return Doubt(why=f"belongs to another cluster ({theirs}) that shares this folder", keep=True)
     if receipt.moved:
-        return Doubt(why=f"moved here from {receipt.moved_from}, so it may be another cluster's", keep=True)
+        return Doubt(
+            why=f"moved here from {receipt.moved_from}, so it may belong to another cluster", keep=True
+        )
     if receipt.size != backup.size:
         return Doubt(why=f"its receipt is for {receipt.size} bytes, not {backup.size}")
     slot = receipt.slot
     if slot is not None and abs(slot - backup.taken) >= timedelta(seconds=1):
         return Doubt(why="its receipt is for another slot")
     if receipt.trigger is None and not count_adopted:
-        return Doubt(why="adopted, not made by a run of ours")
+        return Doubt(why="adopted, not taken by a bao-backup run")
     return None

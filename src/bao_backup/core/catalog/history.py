@@ -81,15 +81,15 @@ def decode_record(body: bytes, name: HistoryName) -> Record:
     """Read a record, and check that it fits its name. Raises VerificationError."""
     doing = f"read {history_key(name)}"
     if len(body) > MAXIMUM_RECORD_SIZE or _digest(body) != name.digest:
-        raise VerificationError(doing, "its digest is not that of its name")
+        raise VerificationError(doing, "the record's digest does not match its name")
     try:
         if (version := msgspec.json.decode(body, type=_Version).history) != HISTORY_VERSION:
-            raise VerificationError(doing, f"its version is {version}, known is {HISTORY_VERSION}")
+            raise VerificationError(doing, f"unsupported version {version}, expected {HISTORY_VERSION}")
         record = decode_json(body, Record)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise VerificationError(doing, f"not a record of the history: {error}") from None
+        raise VerificationError(doing, f"not a history record: {error}") from None
     if record.time.replace(microsecond=0) != name.moment:
-        raise VerificationError(doing, "its time is not that of its name")
+        raise VerificationError(doing, "the record's time does not match its name")
     entries = (replace(entry, key=moved_to(name.prefix, entry.key)) for entry in record.backups)
     return replace(record, backups=tuple(entries))
 

@@ -119,13 +119,13 @@ class OpenedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 def decode_opened(body: bytes, key: str) -> OpenedBackup:
     """Read the record of an earlier version, without an envelope. Raises VerificationError."""
-    doing, hint = f"read when {key} was opened", "delete it, and prove a backup again"
+    doing, hint = f"read the opened record of {key}", "delete the record, and run bao-backup prove again"
     try:
         opened = decode_json(body, OpenedBackup)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise VerificationError(
-            doing, f"it is not what the prove command writes: {error}", hint=hint
-        ) from None
+        raise VerificationError(doing, f"invalid record: {error}", hint=hint) from None
     if opened.opened != OPENED_VERSION or moved_to(folder_of(key), opened.key) != key:
-        raise VerificationError(doing, "it is of another version, or of another backup", hint=hint)
+        raise VerificationError(
+            doing, "the record has another version, or belongs to another backup", hint=hint
+        )
     return opened

@@ -225,20 +225,20 @@ def locked_until(body: bytes) -> datetime | None:
 def decode_receipt(body: bytes, key: str) -> Receipt:
     """Read the receipt of the backup `key`, which may be moved. Raises VerificationError if invalid."""
     doing = f"read the receipt of {key}"
-    hint = "bao-backup verify reads the backup itself; delete the receipt, and verify writes a new one"
+    hint = "delete the receipt; bao-backup verify then reads the backup and writes a new one"
     if len(body) > MAXIMUM_RECEIPT_SIZE:
         raise VerificationError(doing, f"not a receipt: larger than {MAXIMUM_RECEIPT_SIZE} bytes", hint=hint)
     try:
         version = msgspec.json.decode(body, type=_Version).receipt
         if version != RECEIPT_VERSION:
-            raise ReceiptVersionError(doing, f"its version is {version}, known is {RECEIPT_VERSION}")
+            raise ReceiptVersionError(doing, f"unsupported version {version}, expected {RECEIPT_VERSION}")
         receipt = decode_json(body, Receipt)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"not a receipt: {error}", hint=hint) from error
     if moved_to(folder_of(key), receipt.key) != key:
-        raise VerificationError(doing, f"it belongs to another backup, {receipt.key}", hint=hint)
+        raise VerificationError(doing, f"the receipt belongs to another backup, {receipt.key}", hint=hint)
     if is_encrypted(key) != (receipt.encryption is not None):
-        raise VerificationError(doing, "it contradicts the key about encryption", hint=hint)
+        raise VerificationError(doing, "receipt and file name disagree on whether it is encrypted", hint=hint)
     if receipt.key == key:
         return replace(receipt, moved_from=msgspec.UNSET)
     return replace(_in_folder(receipt, folder_of(key)), moved_from=folder_of(receipt.key))

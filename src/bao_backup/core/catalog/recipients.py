@@ -31,13 +31,13 @@ def describe_other_recipients(
     total = count_in_words(len(copies), "encrypted backup")
     for keys, recipients in lacking.items():
         yield (
-            f"{_name(recipients)} cannot open {len(keys)} of {total} in {location}, such as {max(keys)}: a"
-            " backup that is encrypted already is copied as it is. Keep the earlier identities;"
-            " bao-backup show KEY names the recipients"
+            f"{_name(recipients)} cannot decrypt {len(keys)} of {total} in {location}, such as {max(keys)}:"
+            " encrypted backups are copied without re-encryption. Keep the earlier identities;"
+            " bao-backup show KEY lists the recipients"
         )
     if unknown := [key for key, actual in copies.items() if not actual]:
         yield (
-            f"it is not known whether {_name(wanted)} can open {len(unknown)} of {total} in {location},"
+            f"cannot tell whether {_name(wanted)} can decrypt {len(unknown)} of {total} in {location},"
             f" such as {max(unknown)}: no readable receipt names the recipients. Keep the earlier identities"
         )
 
@@ -54,7 +54,7 @@ def describe_plain_copies(
     if plain and newest is not None and is_encrypted(newest.key):
         yield (
             f"{count_in_words(plain, 'older backup')} went to {location} in plaintext, although the newest"
-            " one is encrypted: no recipients are named for that target. Name them to encrypt such copies"
+            " one is encrypted: that target has no recipients. Set recipients to encrypt such copies"
         )
 
 
@@ -65,8 +65,8 @@ def describe_encrypted_copies(
     keys = [b.key for b in backups if b.taken_by_fallback and b.key in copied and is_encrypted(b.key)]
     if keys:
         yield (
-            f"{location} has no recipients, but got {count_in_words(len(keys), 'encrypted backup')} from a"
-            f" fallback target, such as {max(keys)}: only the fallback's identities can open these copies"
+            f"{location} has no recipients, but has {count_in_words(len(keys), 'encrypted backup')} from a"
+            f" fallback target, such as {max(keys)}: only the fallback's identities can decrypt these copies"
         )
 
 

@@ -13,8 +13,8 @@ from bao_backup.core.text import count_in_words, duration_in_words, size_in_word
 UNCHECKED = "not checked: no trusted key was given"
 #: What the numbers do not tell.
 LIMITS = (
-    "The history keeps the evidence of the backups that bao-backup deleted. What a rule of the store, a "
-    "person or an earlier release deleted is not in this report."
+    "The history keeps a record of each backup that bao-backup deleted. Backups deleted by a lifecycle rule, "
+    "by hand or by an earlier release are not in this report."
 )
 COLUMNS = ("TAKEN", "SIZE", "GOOD", "SIGNED BY", "VERIFIED", "OPENED", "DRILLED", "KEY", "WHY")
 
@@ -34,7 +34,7 @@ def summary(report: Report) -> Iterator[tuple[str, str]]:
         last, key = max(decrypted)
         yield "decrypted", f"last at {time_in_words(last)}: {key.rpartition('/')[2]}"
     elif any(is_encrypted(each.key) for each in report.backups):
-        yield "decrypted", "no backup in this time: nothing shows that an identity still exists"
+        yield "decrypted", "none in this period, so there is no evidence that an identity still exists"
     yield "failed", count_in_words(counts.failed, "check")
     if point is None:
         yield "RPO", "not measured: there is no good backup"
@@ -43,20 +43,20 @@ def summary(report: Report) -> Iterator[tuple[str, str]]:
     if time is None:
         yield "RTO", "not measured: no drill passed"
     else:
-        yield "RTO", f"{_seconds(time.seconds)}, in the drill of {time_in_words(time.time)} ({time.level})"
+        yield "RTO", f"{_seconds(time.seconds)}, in the drill at {time_in_words(time.time)} ({time.level})"
     if len(ids := sorted({each.cluster_id for each in report.backups} - {""})) > 1:
         yield "clusters", f"the backups of {len(ids)} cluster ids are counted together: {', '.join(ids)}"
     if report.older:
         yield (
             "not listed",
-            f"{count_in_words(report.older, 'backup')} taken and last checked before this time",
+            f"{count_in_words(report.older, 'backup')} taken and last checked before this period",
         )
     if locked := sum(bool(each.locked_until and each.locked_until > report.until) for each in report.backups):
         yield "locked", f"{count_in_words(locked, 'backup')} with an object lock"
     if archived := sum(each.archived for each in report.backups):
         unknown = sum(each.unknown for each in report.backups)
-        uncounted = f"; {unknown} with an archived receipt, which the RPO leaves out" if unknown else ""
-        yield "archived", f"{count_in_words(archived, 'backup')}, not readable before a thaw{uncounted}"
+        uncounted = f"; {unknown} with an archived receipt, excluded from the RPO" if unknown else ""
+        yield "archived", f"{count_in_words(archived, 'backup')}, not readable until thawed{uncounted}"
     keys = ", ".join(report.trusted_keys)
     yield "signatures", f"checked with the trusted keys {keys}" if keys else UNCHECKED
 
@@ -64,21 +64,21 @@ def summary(report: Report) -> Iterator[tuple[str, str]]:
 def _of_recovery_point(report: Report, point: RecoveryPoint) -> Iterator[tuple[str, str]]:
     longest = f"{'' if point.measured else 'at most '}{_seconds(point.seconds)}"
     between = f"{time_in_words(point.start)} to {time_in_words(point.end)}"
-    partly = " in the covered time only" if point.uncovered_seconds or point.unknown else ""
+    partly = " in the covered period only" if point.uncovered_seconds or point.unknown else ""
     yield "RPO", f"{longest}{partly}, the longest time without a new backup ({between})"
     yield "covered", _covered(report, point)
     if point.unknown:
         first, last = time_in_words(point.unknown[0].start), time_in_words(point.unknown[-1].end)
         apart = _seconds(max(each.at_most_seconds for each in point.unknown))
         periods = f"{len(point.unknown)} periods from " if point.unknown[1:] else ""
-        why = "no record says whether further backups were taken and checked"
+        why = "no record shows whether other backups were taken and checked"
         yield "not known", f"{periods}{first} to {last}: {why}; the known ones are at most {apart} apart"
     yield "last backup", f"{_seconds(point.since_last_seconds)} ago"
 
 
 def _covered(report: Report, point: RecoveryPoint) -> str:
     if not point.uncovered_seconds:
-        return "the whole time" + (", except for what is not known" if point.unknown else "")
+        return "the whole period" + (", except for the unknown parts" if point.unknown else "")
     covered = duration_in_words(report.until - point.covered_since)
     return (
         f"only the last {covered}, from the oldest good backup ({time_in_words(point.covered_since)}); "
@@ -99,11 +99,11 @@ def deleted_checks(report: Report) -> list[tuple[str, ...]]:
 def further_tables(report: Report) -> Iterator[tuple[str, tuple[str, ...], list[tuple[str, ...]]]]:
     """Title, columns and rows of the tables after the backups. The last column is a text."""
     holds = [(each.kind, each.backup, each.words) for each in report.holds]
-    yield "What holds retention back", ("Hold", "Backup", "Who and why"), list(holds)
+    yield "Retention holds", ("Hold", "Backup", "Who and why"), list(holds)
     releases = [(each.kind, each.backup, each.words) for each in report.releases]
     yield "Accepted, unpinned and discarded", ("Released", "Backup", "Who and why"), list(releases)
     rejected = [(each.key, each.why) for each in report.rejected]
-    yield "Statements that do not count", ("Statement that does not count", "Why"), list(rejected)
+    yield "Rejected attestations", ("Rejected attestation", "Why"), list(rejected)
 
 
 def cells(backup: ReportedBackup) -> tuple[str, ...]:

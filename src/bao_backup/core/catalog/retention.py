@@ -107,7 +107,7 @@ def plan_retention(
     `doubts` has the doubts about backups with a receipt, by key.
     """
     if now.tzinfo is None:
-        raise InternalError("plan retention", "the time has no zone")
+        raise InternalError("plan retention", "the time has no time zone")
     ordered = sorted(backups, key=age_order, reverse=True)
     classes = classes_of(policy)
     decisions: list[RetentionDecision] = []
@@ -128,7 +128,7 @@ def sparing(plan: Plan, key: str) -> Plan:
     Within one second, backups are ordered by the store's times, and those may be wrong.
     """
     decisions = (
-        _keep(decision.backup, f"the run's own backup, else: {decision.why}")
+        _keep(decision.backup, f"created by this run, otherwise: {decision.why}")
         if plain_key(decision.backup.key) == plain_key(key) and not decision.keep
         else decision
         for decision in plan.decisions
@@ -165,7 +165,7 @@ def _unless_unknown(decision: RetentionDecision) -> RetentionDecision:
     if decision.keep or not decision.backup.unknown:
         return decision
     name = decision.backup.unknown[0].rpartition("/")[2]
-    return _keep(decision.backup, f"this version does not know {name}, else: {decision.why}")
+    return _keep(decision.backup, f"this release does not recognise {name}, otherwise: {decision.why}")
 
 
 def _unless_held(marked: Sequence[StoredBackup], decision: RetentionDecision) -> RetentionDecision:
@@ -196,7 +196,7 @@ def _plan_class(
     doubts: Mapping[str, Doubt],
 ) -> list[RetentionDecision]:
     if policy is None:
-        return [_keep(backup, f"the policy does not name the {backup.kind} class") for backup in backups]
+        return [_keep(backup, f"the policy has no rule for the {backup.kind} class") for backup in backups]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
     sound = [b for b in backups if b.good and b.taken <= now and b.key not in doubts]
@@ -300,7 +300,7 @@ def _decide_other(
     what = doubt.why if doubt is not None else _state(backup)
     age = now - max(backup.taken, backup.modified)
     if policy.max_age is None:
-        return _keep(backup, f"{what}, and only age drops these")
+        return _keep(backup, f"{what}, and only maxAge drops these")
     if age <= YOUNGEST_UNPROVEN:
         return _keep(backup, f"{what}, and younger than 24h")
     if age <= policy.max_age:

@@ -35,10 +35,10 @@ def left_behind(former: ClusterBackups) -> Unmanaged:
     name = f"{former.namespace}/{former.cluster}"
     below = f" (path prefix {former.path_prefix})" if former.path_prefix else ""
     return Unmanaged(
-        f"the same server has {count_in_words(len(former.backups), 'backup')} as {name}{below}, the last of "
+        f"the same server has {count_in_words(len(former.backups), 'backup')} as {name}{below}, the last at "
         f"{time_in_words(former.backups[0].taken)}: if its document was renamed or moved, no run prunes them",
-        f"they stay readable with --target and --cluster {name}; prune with these options deletes "
-        f"old ones, and bao-backup health --retired {name} ends the alarm",
+        f"read them with --target and --cluster {name}; prune with these options deletes "
+        f"old ones, and bao-backup health --retired {name} clears the alert",
     )
 
 
@@ -51,7 +51,7 @@ def misfits(kind: Misfit, count: int, *, more: bool, cluster_ids: Sequence[str] 
                 f"the folder has {some} of another cluster ({', '.join(cluster_ids[:3])}), which retention "
                 "neither counts nor deletes",
                 f"if the servers were replaced, bao-backup prune --cluster-id {cluster_ids[0]} deletes old "
-                "ones; otherwise give each cluster a name of its own",
+                "ones; otherwise give each cluster its own name",
             )
         case Misfit.UNTRUSTED:
             return Unmanaged(
@@ -62,7 +62,7 @@ def misfits(kind: Misfit, count: int, *, more: bool, cluster_ids: Sequence[str] 
             )
         case Misfit.DENIED:
             return Unmanaged(
-                f"these credentials may not read {some}, which retention keeps",
+                f"these credentials lack permission to read {some}, which retention keeps",
                 "if the target's encryption key or identity was changed, allow it to use the former key",
             )
 
@@ -71,7 +71,7 @@ def retirement_hint(name: str, count: int, successor: str) -> str:
     """For a watchdog: what the backups of a name without new ones may be. `successor` has the same server."""
     some = count_in_words(count, "backup")
     if successor:
-        what = f"its {some} are of the same server as {successor}, so it was probably renamed; if so"
+        what = f"its {some} came from the same server as {successor}, so it was probably renamed; if so"
     else:
         what = f"it has {some}; if it was renamed or shut down"
-    return f"{what}, --retired {name} ends this alarm, and deletes nothing"
+    return f"{what}, --retired {name} clears this alert without deleting anything"

@@ -31,7 +31,7 @@ def overdue(status: BackupStatus, deadline: Deadline) -> Finding:
     start, end = time_in_words(deadline.start), time_in_words(deadline.end)
     message = f"no backup has succeeded yet; the first one was expected by {end}"
     if status.last_backup_time:
-        message = f"the last good backup is of {start}; the next one was expected by {end}"
+        message = f"the last good backup was taken at {start}; the next one was expected by {end}"
     return found(Code.BACKUP_OVERDUE, deadline.end, message)
 
 

@@ -107,7 +107,9 @@ def _document_findings(
         # Only the manager knows what the installer allows, so its verdict counts, too.
         ready = status.condition("BackupReady")
         stopped = document is None or (ready is not None and ready.reason == "InvalidDocument")
-        message = describe_problems(problems) + ("" if stopped else "; the last valid one stays in force")
+        message = describe_problems(problems) + (
+            "" if stopped else "; the last valid version remains in effect"
+        )
         if not problems:
             message = refused.message if refused else "the document is not valid"
         since = refused.last_transition_time if refused else begun

@@ -88,17 +88,17 @@ _WARNING, _CRITICAL = (Severity.WARNING,), (Severity.CRITICAL,)
 _EITHER = _WARNING + _CRITICAL
 
 CODES = {
-    Code.MANAGER_DOWN: CodeFacts(_CRITICAL, "start the manager, and read its last log to see why it ended"),
-    Code.WRITES_REFUSED: CodeFacts(_CRITICAL, "check the manager's Role, the quotas and admission policies"),
-    Code.DOCUMENTS_UNREADABLE: CodeFacts(_CRITICAL, "correct the file; the manager reads it again by itself"),
-    Code.WATCH_STALLED: CodeFacts(_EITHER, "let every proxy before the API server pass streams on at once"),
-    Code.NO_DOCUMENTS: CodeFacts(_CRITICAL, "correct --config, or write a document: bao-backup init"),
-    Code.DOCUMENT_REMOVED: CodeFacts(_EITHER, "put the document back; if you meant it, this ends in a day"),
-    Code.INVALID_DOCUMENT: CodeFacts(_EITHER, "correct the named fields"),
+    Code.MANAGER_DOWN: CodeFacts(_CRITICAL, "start the manager, and check its log for why it stopped"),
+    Code.WRITES_REFUSED: CodeFacts(_CRITICAL, "check the manager's Role, quotas and admission policies"),
+    Code.DOCUMENTS_UNREADABLE: CodeFacts(_CRITICAL, "fix the file; the manager reloads it automatically"),
+    Code.WATCH_STALLED: CodeFacts(_EITHER, "turn off response buffering in proxies to the API server"),
+    Code.NO_DOCUMENTS: CodeFacts(_CRITICAL, "check --config, or create a document: bao-backup init"),
+    Code.DOCUMENT_REMOVED: CodeFacts(_EITHER, "restore the document; if intended, this clears in a day"),
+    Code.INVALID_DOCUMENT: CodeFacts(_EITHER, "fix the listed fields"),
     Code.NOT_CONFIGURED: CodeFacts(_EITHER, "add spec.backup with a schedule and a target"),
     Code.LOGIN_MISSING: CodeFacts(_CRITICAL, "set spec.backup.auth, jwtAuthRole or tokenSecretRef"),
     Code.BACKUP_OVERDUE: CodeFacts(_CRITICAL, "resolve the other findings, then run bao-backup trigger"),
-    Code.BACKUP_ARCHIVED: CodeFacts(_CRITICAL, "let the bucket's rule archive later, then take a backup"),
+    Code.BACKUP_ARCHIVED: CodeFacts(_CRITICAL, "delay the bucket's archive rule, then take a backup"),
     Code.BACKUP_FAILING: CodeFacts(_EITHER, "run bao-backup check, and follow its advice"),
     Code.PRIMARY_TARGET_FAILING: CodeFacts(
         _WARNING, "repair the primary target, then run bao-backup trigger"
@@ -106,22 +106,24 @@ CODES = {
     Code.CREDENTIAL_EXPIRING: CodeFacts(_EITHER, "replace the credential, then run bao-backup trigger"),
     Code.BACKUPS_MISSING: CodeFacts(
         _WARNING,
-        "check that the target's disk is mounted, then its lifecycle rules and who may delete;"
-        " if you meant it, this ends in a week",
+        "check that the target's disk is mounted, then its lifecycle rules and delete permissions;"
+        " if intended, this clears in a week",
     ),
     Code.CLUSTER_FORKED: CodeFacts(_WARNING, FORK_ADVICE),
     Code.INVENTORY_DROPPED: CodeFacts(
-        _WARNING, "see the loss with bao-backup diff; restore what is missing, then run bao-backup accept"
+        _WARNING, "review the loss with bao-backup diff; restore what is missing, then run bao-backup accept"
     ),
     Code.ENCRYPTION_STOPPED: CodeFacts(
-        _WARNING, "set encryption again; if you meant it, this ends in 30 days"
+        _WARNING, "turn encryption back on; if intended, this clears in 30 days"
     ),
     Code.SUSPENDED: CodeFacts(_WARNING, "remove spec.backup.suspend or spec.paused to resume"),
     Code.KEYS_NOT_PROVEN: CodeFacts(
-        _WARNING, "with today's keys, run bao-backup prove latest --unseal-keys -"
+        _WARNING, "with the current unseal keys, run bao-backup prove latest --unseal-keys -"
     ),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
-    Code.RETENTION_FAILED: CodeFacts(_WARNING, "allow the runs to delete, or set spec.backup.prune"),
+    Code.RETENTION_FAILED: CodeFacts(
+        _WARNING, "grant backup runs delete permission, or set spec.backup.prune"
+    ),
     Code.SCRUB_FAILED: CodeFacts(_EITHER, "run bao-backup scrub --verbose"),
     Code.SCRUB_OVERDUE: CodeFacts(_WARNING, "check spec.backup.scrub, and the cluster's events"),
     Code.VERIFY_FAILED: CodeFacts(_EITHER, "run bao-backup verify --verbose"),
@@ -132,13 +134,13 @@ CODES = {
     Code.COPY_OVERDUE: CodeFacts(_WARNING, "check the secondary target, and the cluster's events"),
     Code.PRUNE_FAILED: CodeFacts(_WARNING, "check the credentials of spec.backup.prune"),
     Code.PRUNE_OVERDUE: CodeFacts(_WARNING, "check spec.backup.prune, and the cluster's events"),
-    Code.PROBABLE_MISTAKE: CodeFacts(_WARNING, "correct or remove the named fields"),
+    Code.PROBABLE_MISTAKE: CodeFacts(_WARNING, "fix or remove the listed fields"),
     Code.STATE_LOST: CodeFacts(_WARNING, "find out what deletes files in the state directory"),
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
-    Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "name a receiver that the manager has, or add it there"),
+    Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "fix the receiver's name, or add it to the manager"),
     Code.RESTORE_FAILED: CodeFacts(_EITHER, "read the restore's status before you restore again"),
-    Code.RESTORE_UNFINISHED: CodeFacts(_CRITICAL, "take the next step that the restore's status names"),
-    Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart them now, one at a time; do not restore again"),
+    Code.RESTORE_UNFINISHED: CodeFacts(_CRITICAL, "follow the next step in the restore's status"),
+    Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart the standbys now, one at a time; do not restore again"),
     Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
 #: Nothing shows a manager when these end. So they are only told, once, and count in no health.
@@ -243,7 +245,7 @@ def failure(
     """The finding that work failed. Damage and `urgent` work are critical, where the code can be."""
     damaged = is_damage(code, reason)
     critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
-    found_by = f", says the {work}" if subject else ""
+    found_by = f" (found by the {work})" if subject else ""
     what = f"a stored backup is damaged{found_by}" if damaged else f"the last {work} failed"
     causes = _damaged_backups(message) if damaged else ()
     return found(

@@ -120,8 +120,8 @@ def _missing_roles(seen: Installation, now: datetime, helm_options: Sequence[str
             yield found(
                 Code.DOCUMENTS_UNREADABLE,
                 now,
-                f"no backup or restore starts in {', '.join(denied)}: the manager {deployment.place} has no"
-                " Role there, as after a namespace was deleted",
+                f"no backup or restore can start in {', '.join(denied)}: the manager {deployment.place} has"
+                " no Role there, which happens when a namespace is deleted",
                 remedy=_reapply(deployment, helm_options),
                 subject=deployment.place,
                 reason=ROLE_MISSING,
@@ -139,8 +139,8 @@ def _reapply(deployment: SeenDeployment, helm_options: Sequence[str]) -> str:
     if not deployment.release:
         return f"{first} apply the manifests of {deployment.place} again, or sync its chart"
     command = ["helm", "upgrade", deployment.release, "deploy/chart", "--namespace", deployment.namespace]
-    source = f"the source of bao-backup {deployment.version}".rstrip()
-    return f"{first} run in {source}: {shlex.join([*command, '--reuse-values', *helm_options])}"
+    source = f"a checkout of bao-backup {deployment.version}".rstrip()
+    return f"{first} run this in {source}: {shlex.join([*command, '--reuse-values', *helm_options])}"
 
 
 def _manager_absent(
@@ -151,7 +151,7 @@ def _manager_absent(
         if _manager_runs(seen, cluster, now):
             continue
         if seen.uninstalled:
-            message = f"no backup starts: no manager runs, as the release {seen.uninstalled} was uninstalled"
+            message = f"no backup can start: the manager's release {seen.uninstalled} was uninstalled"
             remedy = "install the chart again"
             return (found(Code.MANAGER_DOWN, now, message, remedy=remedy, reason=UNINSTALLED),)
         if abandoned := lease_findings(seen.leases, [cluster], now):
@@ -159,7 +159,7 @@ def _manager_absent(
         deployments = [manager for manager in seen.deployments if manager.manages(cluster.namespace)]
         if deployments and not seen.unlistable and all(_is_down(manager, now) for manager in deployments):
             down = deployments[0]
-            message = f"no backup starts: the Deployment {down.place} has no ready pod"
+            message = f"no backup can start: the Deployment {down.place} has no ready pod"
             remedy = f"find out why: kubectl --namespace {down.namespace} describe deployment {down.name}"
             return (found(Code.MANAGER_DOWN, down.unavailable_since or now, message, remedy=remedy),)
     return ()
@@ -176,17 +176,17 @@ def _why_unchecked(seen: Installation, cluster: ClusterHealth, now: datetime) ->
             return ""
         return f"whether the manager has its Role in {namespace}: a document has no status yet; {ROLE_REMEDY}"
     if seen.unlistable:
-        why = f"you may not list {' or '.join(seen.unlistable)} in all namespaces"
+        why = f"you lack permission to list {' or '.join(seen.unlistable)} in all namespaces"
         if not cluster.status.observed_generation:
             why += f", and a document has no status yet; {ROLE_REMEDY}"
     elif deployments:
-        why = f"the Deployment {deployments[0].place} has no working pod yet"
+        why = f"the Deployment {deployments[0].place} has no ready pod yet"
     else:
         why = (
-            "it has neither a Lease nor a Deployment; unless you run one by hand with --no-lease, install the"
+            "no Lease or Deployment was found; unless you run a manager by hand with --no-lease, install the"
             " chart with this namespace in its value `namespaces`"
         )
-    return f"whether a manager runs for {namespace}: {why}"
+    return f"whether a manager is running for {namespace}: {why}"
 
 
 def _manager_runs(seen: Installation, cluster: ClusterHealth, now: datetime) -> bool:

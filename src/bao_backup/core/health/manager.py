@@ -21,9 +21,9 @@ REACTION = timedelta(minutes=10)
 NO_DOCUMENTS = "there is no OpenBaoCluster document"
 #: For whoever does not know the name of the release.
 ROLE_REMEDY = (
-    "if the namespace was deleted and created again, restore the chart's Role: run"
-    " helm upgrade --reuse-values for the release, which an administrator's"
-    " `bao-backup check --kubernetes` prints in full"
+    "if the namespace was deleted and recreated, restore the chart's Role: run"
+    " helm upgrade --reuse-values for the release; an administrator can print the full command with"
+    " `bao-backup check --kubernetes`"
 )
 
 
@@ -52,7 +52,7 @@ class SeenLease(NamedTuple):
 
 def manager_down(since: datetime, why: str) -> Finding:
     """The finding for a manager that does not run."""
-    return found(Code.MANAGER_DOWN, since, f"no backup starts: {why}")
+    return found(Code.MANAGER_DOWN, since, f"no backup can start: {why}")
 
 
 def lease_findings(
@@ -81,7 +81,7 @@ def unattended(
         return ()
     (since, name), more = late[0], len(late) - 1
     others = f" and {count_in_words(more, 'more cluster')}" if more else ""
-    why = f"the status of {name}{others} was due at {time_in_words(since)}, and no manager has written it"
+    why = f"the status of {name}{others} was due at {time_in_words(since)}, but no manager updated it"
     return (manager_down(since, why),)
 
 

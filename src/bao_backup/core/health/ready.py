@@ -26,7 +26,7 @@ def ready_condition(findings: Sequence[Finding], status: BackupStatus, now: date
         verdict, reason, message = "True", "AwaitingFirstBackup", "no findings, and no backup yet"
     else:
         verdict, reason = "True", "Healthy"
-        message = f"no findings; the last good backup is of {time_in_words(status.last_backup_time)}"
+        message = f"no findings; the last good backup was taken at {time_in_words(status.last_backup_time)}"
     return Condition(
         type=READY,
         status=verdict,

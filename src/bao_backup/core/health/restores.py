@@ -35,7 +35,7 @@ def findings_of_restore(namespace: str, name: str, status: RestoreStatus) -> Ite
         message = f"the restore {name} failed; {status.reason}: {status.message}"
         yield about(Code.RESTORE_FAILED, message, critical=critical)
     if action := status.condition(ACTION_REQUIRED):
-        message = f"the restore {name} waits for a person: {summarize_action(action)}"
+        message = f"the restore {name} needs manual action: {summarize_action(action)}"
         yield about(Code.RESTORE_UNFINISHED, message)
     if restart := status.condition(RESTART_REQUIRED):
         yield found(Code.STALE_STANDBYS, restart.last_transition_time, in_brief(restart), subject=name)

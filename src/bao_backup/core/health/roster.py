@@ -59,7 +59,7 @@ def removals(roster: Roster, now: datetime) -> Iterator[tuple[str, Finding]]:
     """The clusters that have left, each with its finding."""
     for place, member in roster.items():
         if member.announced and member.left is not None:
-            message = f"{place} is not backed up any more: its document, or its spec.backup, is gone"
+            message = f"{place} is no longer backed up: its document or its spec.backup was removed"
             critical = not member.stopped and now - member.left < CRITICAL_FOR
             yield place, found(Code.DOCUMENT_REMOVED, member.left, message, critical=critical)
 

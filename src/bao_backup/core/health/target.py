@@ -30,7 +30,7 @@ from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.text import count_in_words, duration_in_words, time_in_words
 
 _OF_COPIES = {Code.SCRUB_FAILED, Code.ENCRYPTION_STOPPED}
-_LOOK = "look at the manager and its last runs; bao-backup list shows the backups and their states"
+_LOOK = "check the manager and its recent runs; bao-backup list shows the backups and their states"
 _VERIFY = "bao-backup verify --all records the damage, and the next copy repairs a secondary target"
 
 
@@ -62,7 +62,7 @@ def target_findings(
         remedy = _LOOK if refused else remedy_of_damage(faults[0])
         findings.append(found(Code.SCRUB_FAILED, newer[0].taken if newer else now, faults[0], remedy=remedy))
     if newest is not None and newest.archived:
-        why = f"the newest backup {newest.key} is in an archive tier: a restore has to wait for hours"
+        why = f"the newest backup {newest.key} is in an archive tier: a restore can take hours to start"
         findings.append(found(Code.BACKUP_ARCHIVED, newest.taken, why))
     if plain := encryption_stopped(backups):
         findings.append(found(Code.ENCRYPTION_STOPPED, plain.taken, ENCRYPTION_STOPPED))
@@ -143,7 +143,7 @@ def findings_across(
             and name != PRIMARY
             and PRIMARY in own.keys() - late
         ):
-            why = f"the target {name} has no good backup of the last {duration_in_words(max_age)}"
+            why = f"the target {name} has no good backup from the last {duration_in_words(max_age)}"
             findings.append(found(Code.COPY_OVERDUE, now, why, subject=name))
     findings += _holds(answered)
     findings += _failing_targets(seen, best, newest, now)
@@ -158,13 +158,13 @@ class _NewerBackup(NamedTuple):
 
     @property
     def description(self) -> str:
-        return f"the target {self.target} has {self.backup.key}: --target-name {self.target} reads it"
+        return f"the target {self.target} has {self.backup.key}: read it with --target-name {self.target}"
 
     @property
     def remedy(self) -> str:
         slot = f"{self.backup.taken:%Y-%m-%dT%H:%M:%SZ}"
         return (
-            "take a new backup; or, if this one is yours, bring it back with the cluster's document: "
+            "take a new backup, or, if you trust this one, copy it back using the cluster's document: "
             f"bao-backup copy --target-name {self.target} --into {PRIMARY} --since {slot} --until {slot}"
         )
 
@@ -192,7 +192,7 @@ def _in_target(name: str, finding: Finding, spec: BackupSpec | None) -> Finding:
     """Say which of several targets a finding is about: the same backup may be whole in another one."""
     subject, others = "" if name == PRIMARY else name, spec.target_names[1:] if spec else None
     if finding.remedy == remedy_of_damage(finding.message):
-        finding = replace(finding, remedy=remedy_of_damage(finding.message, subject, others))
+        finding = replace(finding, remedy=remedy_of_damage(finding.message, subject, others, spec))
     where = f"in the target {name}, " if others else ""
     return replace(finding, subject=subject, message=where + finding.message)
 
@@ -264,7 +264,7 @@ def _lacks_copies(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
     which = names[0] if len(names) == 1 else f"the newest is {names[0]}"
     why = f"the target {name} has no good copy of {count_in_words(len(names), 'backup')}: {which}"
     since = min(copy.since for copy in overdue)
-    remedy = f"run bao-backup copy --into {name} with the cluster's document; it says why if it fails"
+    remedy = f"run bao-backup copy --into {name} with the cluster's document, and check its output"
     return found(Code.COPY_OVERDUE, since, why, remedy=remedy, subject=name, causes=names)
 
 
@@ -274,14 +274,14 @@ def _failing_targets(
     """The targets that did not answer, and a primary one that did not take the last backup."""
     first = seen[PRIMARY]
     if isinstance(first, BaoBackupError):
-        why = f"the primary target did not answer; {first.reason}: {first.message}"
+        why = f"the primary target could not be listed; {first.reason}: {first.message}"
         yield found(Code.PRIMARY_TARGET_FAILING, now, why, reason=first.reason)
     elif newest is not None and plain_key(newest.key) not in {plain_key(each.key) for each in first.backups}:
         why = f"the last backup is in the target {best}, and not in the primary one"
         yield found(Code.PRIMARY_TARGET_FAILING, newest.taken, why, remedy=_LOOK)
     for name, error in seen.items():
         if name != PRIMARY and isinstance(error, BaoBackupError):
-            why = f"the target {name} did not answer; {error.reason}: {error.message}"
+            why = f"the target {name} could not be listed; {error.reason}: {error.message}"
             yield found(Code.COPY_FAILED, now, why, reason=error.reason, subject=name)
 
 
@@ -296,10 +296,10 @@ def _overdue(
     if newest is None:
         since, parts = now, ["the target has no good backup"]
         if newer:
-            parts.append(f"none of the {len(newer)} there counts")
+            parts.append(f"none of its {count_in_words(len(newer), 'backup')} can be used")
     else:
         limit = duration_in_words(max_age)
         since = newest.taken + max_age
-        parts = [f"the last good backup is of {time_in_words(newest.taken)}, more than {limit} ago"]
+        parts = [f"the last good backup was taken at {time_in_words(newest.taken)}, more than {limit} ago"]
         parts += describe_newer(newest, newer, now + CLOCK_TOLERANCE)
     return found(Code.BACKUP_OVERDUE, since, "; ".join((*parts, *refused[:1], *ahead[:1])), remedy=_LOOK)

@@ -68,7 +68,7 @@ def _remedy(failed: Finding, kind: Upkeep, backup: BackupSpec, status: BackupSta
     # The copy that failed has left its own target without this backup.
     lacking = (kind.target or COPY) if kind.task is Task.COPY else ""
     others = [secondary.name for secondary in backup.secondaries if secondary.name != lacking]
-    return remedy_of_damage(failed.message, target, others)
+    return remedy_of_damage(failed.message, target, others, backup)
 
 
 def _uncopied_backup_time(status: BackupStatus, copy: UpkeepStatus) -> datetime | None:

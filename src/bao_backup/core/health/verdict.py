@@ -53,13 +53,13 @@ def verdict_of(report: Report, document: OpenBaoCluster | None) -> Verdict:
     elif missed := [each for each in states if each not in {HEALTHY, UNKNOWN}]:
         state, words = missed[0], f"{len(missed)} of {count_in_words(len(states), 'objective')} missed"
     elif not states:
-        state, words = UNKNOWN, "There is a good backup, and no objective to measure it by"
+        state, words = UNKNOWN, "There is a good backup, but no objective is set"
     elif UNKNOWN in states:
-        state, words = UNKNOWN, "The report's time is too short to judge every objective"
+        state, words = UNKNOWN, "The report period is too short to assess every objective"
     else:
-        state, words = HEALTHY, "All objectives are met now"
+        state, words = HEALTHY, "All objectives are currently met"
     if faults and state in {HEALTHY, UNKNOWN}:
-        state, words = Severity.WARNING.value, f"{words}, but there are faults"
+        state, words = Severity.WARNING.value, f"{words}, but there are problems"
     unsigned = () if report.trusted_keys else ("No signature was checked.",)
     return Verdict(state, words, (*faults, *_gap(report, objectives[0]), *unsigned), objectives)
 
@@ -103,9 +103,9 @@ def _gap(report: Report, objective: ObjectiveRow) -> Iterator[str]:
     if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
         gap = duration_in_words(point.end - point.start)
         known = "No good backup was taken" if point.measured else "No good backup is known"
-        yield f"{known} for {gap}, which is more than the objective."
+        yield f"{known} for {gap}, which exceeds the objective."
     if point and point.unknown:
-        yield "A part of the time is not known: there is no record of it."
+        yield "There are no records for part of the period."
 
 
 def _faults(report: Report) -> Iterator[str]:
@@ -115,4 +115,4 @@ def _faults(report: Report) -> Iterator[str]:
     if failed := sum(not each.passed for backup in report.backups for each in backup.findings):
         yield f"{count_in_words(failed, 'check')} failed."
     if rejected := len(report.rejected):
-        yield f"{count_in_words(rejected, 'statement')} {'does' if rejected == 1 else 'do'} not count."
+        yield f"{count_in_words(rejected, 'attestation')} {'was' if rejected == 1 else 'were'} rejected."

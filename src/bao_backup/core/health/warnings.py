@@ -17,5 +17,5 @@ def run_warning(work: str, at: datetime, warnings: Sequence[str]) -> Finding:
     """The finding about the warnings of the last run of this work, such as "scrub"."""
     causes = dict.fromkeys(f"{crc32(_VARYING.sub('', warning).encode()):08x}" for warning in warnings)
     return found(
-        Code.RUN_WARNING, at, f"the {work} warns: {'; '.join(warnings)}", subject=work, causes=causes
+        Code.RUN_WARNING, at, f"the {work} warned: {'; '.join(warnings)}", subject=work, causes=causes
     )

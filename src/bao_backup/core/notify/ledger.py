@@ -29,6 +29,10 @@ REMIND_EVERY = {Severity.CRITICAL: timedelta(hours=4), Severity.WARNING: timedel
 ENDINGS = {Absence.REPAIRED: State.RESOLVED, Absence.UNWATCHED: State.REMOVED, Absence.UNKNOWN: None}
 #: So many causes of one finding are remembered. It is more than a finding has at once.
 _MOST_CAUSES = 40
+#: The causes of these findings are made from the text of messages.
+_WORDED = frozenset({"RunWarning", "DocumentsUnreadable"})
+#: Increase this in a release that rewords warnings or errors, so that an upgrade repeats no notification.
+WORDING = 1
 
 
 class Key(NamedTuple):
@@ -57,6 +61,10 @@ class Entry(Value, frozen=True, kw_only=True):
     ended: State | None = None
     #: Checksums of the causes that it was told. None: an earlier release told it, and kept none.
     causes: tuple[int, ...] | None = None
+    #: The `WORDING` of those causes, for the findings that depend on it.
+    wording: int = 0
+    #: While the wording is outdated: the time of the finding when that was noticed.
+    outdated_at: Moment | None = None
 
 
 #: Receiver -> its entries.
@@ -119,7 +127,7 @@ def _decode(content: bytes) -> _Stored:
     try:
         return msgspec.json.decode(content, type=_Stored) if content else _Stored(notifications=1)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        why, hint = "it is damaged, or of a later release", "current findings are sent again"
+        why, hint = "the record is damaged or from a newer release", "open findings will be sent again"
         raise ConfigurationError("read which notifications were sent", why, hint=hint) from error
 
 
@@ -159,10 +167,24 @@ def observe(
                 or known.told is None
                 or (finding.critical and known.severity != finding.severity)
             ):
-                own[key] = Entry(severity=finding.severity, since=finding.since)
+                wording = WORDING if key.code in _WORDED else 0
+                own[key] = Entry(severity=finding.severity, since=finding.since, wording=wording)
             elif known.severity != finding.severity or known.causes is None:
                 own[key] = replace(known, severity=finding.severity, causes=known.causes or _causes(finding))
+            if key.code in _WORDED and own[key].wording != WORDING:
+                own[key] = _reworded(own[key], finding)
     return after
+
+
+def _reworded(known: Entry, finding: Finding) -> Entry:
+    """The entry of another release, with the causes in this release's words. More causes are still news."""
+    causes, told = _causes(finding), known.causes or ()
+    first_seen = known.outdated_at or finding.since
+    if {*causes} <= {*told} and finding.since == first_seen:
+        # A status has the old words until the next run.
+        return replace(known, outdated_at=first_seen)
+    same = causes if len(causes) <= len(told) else ()
+    return replace(known, causes=tuple(dict.fromkeys((*same, *told))), wording=WORDING, outdated_at=None)
 
 
 def _causes(of: Finding | Notice) -> tuple[int, ...]:

@@ -155,7 +155,7 @@ class Message(Value, frozen=True, kw_only=True):
 
     def _lines(self, shown: int, longest: int) -> Iterator[str]:
         if self.kind is Kind.TEST:
-            yield "This is a test. Findings will arrive like this message."
+            yield "This is a test notification. Findings will be delivered the same way."
         if self.summary is not None:
             yield from self.summary.lines(shown * 2 if longest else 0)
             yield from (
@@ -202,9 +202,9 @@ def _describe(notice: Notice, longest: int) -> Iterator[str]:
     """One plain sentence, the remedy, and at most so many characters of the details."""
     who, since = notice.who, time_in_words(notice.since)
     if notice.state is State.REMOVED:
-        yield f"Nobody watches this for {who} any more: its document, or the part for this, is gone."
+        yield f"No longer monitored for {who}: its document, or the relevant section, was removed."
     elif notice.over:
-        yield f"This trouble of {who} is over."
+        yield f"Resolved for {who}."
     else:
         sentence = lead_sentence(notice.code, notice.reason, who, notice.subject if notice.cluster else "")
         yield (
@@ -214,7 +214,7 @@ def _describe(notice: Notice, longest: int) -> Iterator[str]:
         yield f"What to do: {notice.remedy}"
         if sentence and longest:
             yield f"Details: {_cut(notice.message.replace(f'; {notice.remedy}', ''), longest)}"
-    yield f"{notice.heading}, {'which began' if notice.over else 'since'} {since}"
+    yield f"{notice.heading}, {'first seen' if notice.over else 'since'} {since}"
 
 
 def _cut(text: str, longest: int) -> str:

@@ -53,7 +53,7 @@ def run_findings(run: RunReport) -> Iterator[Finding]:
         if result.exit_code:
             work, code = _work(command, name), FAILURES[command]
             yield failure(code, at, work, result.reason, result.message, urgent=True, subject=name)
-    if warnings := warnings_to_tell(run.result):
+    if warnings := warnings_to_tell(run.result, reports_holds=command == "backup"):
         yield run_warning(command, at, warnings)
     if command == "backup" and run.result.succeeded:
         yield from _backup_findings(run)

@@ -35,14 +35,14 @@ class Summary(Value, frozen=True, kw_only=True, omit_defaults=False):
         times = [(each.backup, each.scrub, each.drill) for each in self.clusters]
         done = [sum((each[kind] or _FIRST) >= self.since for each in times) for kind in range(3)]
         yield (
-            f"Since {time_in_words(self.since)}, of {count_in_words(len(times), 'cluster')}: "
+            f"Since {time_in_words(self.since)}, out of {count_in_words(len(times), 'cluster')}: "
             f"{done[0]} backed up, {done[1]} verified, {done[2]} drilled."
         )
         for cluster, last in zip(self.clusters[:most], times, strict=False):
             backup, scrub, drill = (time_in_words(each) if each else "never" for each in last)
             yield f"{cluster.cluster}: last backup {backup}, scrub {scrub}, drill {drill}"
         if 0 < most < len(times):
-            yield f"{len(times) - most} more have newer backups."
+            yield f"{len(times) - most} more with newer backups are not listed."
 
 
 def period_start(period: str, now: datetime) -> datetime:

@@ -42,7 +42,7 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
     problems = [*job_problems(document), *missing_fields(document)]
     if problems:
         name = f"{document.metadata.namespace}/{document.metadata.name}"
-        raise DocumentError(f"make a Job from the document {name}", problems)
+        raise DocumentError(f"create a Job from the document {name}", problems)
     settings = run_settings(document, IN_POD, audience=audience)
     return replace(
         settings,
@@ -76,8 +76,8 @@ def copy_settings(document: OpenBaoCluster, settings: RunSettings, source: str =
     """The settings of a run that copies backups, with the second target. `source` is as in `StartTask`."""
     settings = with_copies(settings, document, IN_POD)
     if settings.copies is None:
-        problem = Problem("spec.backup.copy", "expected it, to know where copies go")
-        raise DocumentError(f"make a Job from the document {settings.namespace}/{settings.name}", [problem])
+        problem = Problem("spec.backup.copy", "expected this field, which says where copies go")
+        raise DocumentError(f"create a Job from the document {settings.namespace}/{settings.name}", [problem])
     credentials = credentials_in_pod(settings.copies.target, IN_POD.copies)
     return replace(settings, copies=replace(settings.copies, credentials=credentials), fallback=source)
 
@@ -99,7 +99,7 @@ def connection_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
     connection = document.spec.connection
     if connection is None:
         return ()
-    expected = "expected a URL like https://host:8200: a run on Kubernetes has no such socket"
+    expected = "expected a URL like https://host:8200: a Kubernetes Job cannot reach this socket"
     problems = [
         Problem(f"spec.connection.addresses[{number}]", expected)
         for number, address in enumerate(connection.addresses)
@@ -111,7 +111,7 @@ def connection_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
     }
     for field, (file, instead) in files.items():
         if file:
-            expected = f"expected {instead} instead: a run on Kubernetes has no such file"
+            expected = f"expected {instead} instead: a Kubernetes Job cannot read this file"
             problems.append(Problem(f"spec.connection.{field}", expected))
     return tuple(problems)
 
@@ -124,7 +124,7 @@ def login_problems(auth: Auth | None) -> Iterator[tuple[str, str]]:
             if auth.method.facts.proof is Proof.POD_TOKEN
             else "secretRef instead"
         )
-        yield "auth.file", f"expected {instead}: a run on Kubernetes has no such file"
+        yield "auth.file", f"expected {instead}: a Kubernetes Job cannot read this file"
 
 
 def credentials_in_pod(target: Target, folder: str = IN_POD.storage) -> CredentialFiles:
@@ -138,7 +138,7 @@ def credentials_in_pod(target: Target, folder: str = IN_POD.storage) -> Credenti
 def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
     template = backup.job_template or JobTemplate()
     if backup.drills is not None and backup.drills.server is not None and not backup.drills.server.image:
-        yield "restoreTest.server.image", "expected an image with bao or vault, which a drill starts"
+        yield "restoreTest.server.image", "expected an image with bao or vault for the drill to start"
     yield from login_problems(backup.auth)
     targets = {"target": backup.target}
     targets |= {
@@ -148,7 +148,7 @@ def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
         targets["copy.target"] = backup.copy.target
     for (first, one), (field, other) in combinations(targets.items(), 2):
         if _changes_identity(one, other) or (first != "target" and _changes_identity(other, one)):
-            yield f"{field}.workloadIdentity", f"expected the same as of {first}: all runs share it"
+            yield f"{field}.workloadIdentity", f"expected the same identity as {first}: all runs share it"
     used = [UsedTarget(f"{field}.path", target) for field, target in targets.items()]
     yield from template_problems(template, used)
     for field, target in targets.items():

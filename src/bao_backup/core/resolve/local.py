@@ -38,7 +38,7 @@ def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSetting
     Raises DocumentError, which names the missing fields.
     """
     if document.spec.connection is None:
-        expected = "expected it, since nobody else says where the servers are"
+        expected = "expected this field, which says where the servers are"
         problems = [Problem("spec.connection", expected), *missing_fields(document)]
         name = f"{document.metadata.namespace}/{document.metadata.name}"
         raise DocumentError(f"read the document {name}", problems)

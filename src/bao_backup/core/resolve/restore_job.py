@@ -56,8 +56,8 @@ def restore_settings_from_documents(
     source, login = source_target(restore, cluster), restore_login(restore, cluster)
     if source is None or login is None or problems:
         name = f"{restore.metadata.namespace}/{restore.metadata.name}"
-        hint = "correct that, and create another OpenBaoRestore: this one never runs again"
-        raise DocumentError(f"make a Job from the restore {name}", problems, hint=hint)
+        hint = "fix the problem, and create a new OpenBaoRestore: this one is not retried"
+        raise DocumentError(f"create a Job for the restore {name}", problems, hint=hint)
     safety, backup = safety_target(restore, cluster), cluster.spec.backup
     signs = safety is not None and backup is not None and backup.signing is not None
     others, place = _other_sources(restore, cluster), _place(source, cluster, IN_POD.storage)
@@ -155,20 +155,24 @@ def _wrong(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Iterator[tuple[s
         yield "source.targetName", f"expected one of {', '.join(cluster.spec.backup.target_names)}"
         return
     if source is None:
-        yield "source.target", "expected it, since the cluster has no spec.backup.target"
+        yield "source.target", "expected this field, since the cluster has no spec.backup.target"
         return
     used = [UsedTarget("source.target.path", source, writes=safety == source)]
     if safety is not None and safety != source:
         used.append(UsedTarget("the path of the cluster's backup target", safety))
-    borrowed = "" if restore.spec.job_template else "; without one here, that of the cluster's backups counts"
+    borrowed = (
+        ""
+        if restore.spec.job_template
+        else "; without one here, the cluster's spec.backup.jobTemplate applies"
+    )
     for path, expected in template_problems(template, used):
         yield path, expected + borrowed
     if restore.spec.source.target is not None:
         for path, expected in account_problems(template, source):
             yield f"source.target.{path}", expected
     if safety is not None and differ(identity_of(source), identity_of(safety)):
-        expected = "expected the same as of the cluster's backup target, where the safety backup goes"
-        yield "source.target.workloadIdentity", f"{expected}, since a pod has one; or safetyBackup: false"
+        expected = "expected the identity of the cluster's backup target, where the safety backup goes"
+        yield "source.target.workloadIdentity", f"{expected} (a pod has only one), or safetyBackup: false"
 
 
 def _of_cluster(problem: Problem) -> Problem:

@@ -182,7 +182,7 @@ def with_copies_to(settings: RunSettings, backup: BackupSpec, name: str, secret_
 def missing_fields(document: OpenBaoCluster) -> tuple[Problem, ...]:
     """The fields that every run needs, but that the document lacks."""
     if document.spec.backup is None:
-        return (Problem("spec.backup", "expected it, to know where backups go"),)
+        return (Problem("spec.backup", "expected this field, which says where backups go"),)
     if document.login is None:
         expected = "expected a login: auth, jwtAuthRole or tokenSecretRef"
         return (Problem("spec.backup.auth", expected),)

@@ -16,41 +16,42 @@ class ReasonMeaning(Value, frozen=True, kw_only=True):
 REASONS = {
     "ImageNotFound": ReasonMeaning(
         exit_code=1,
-        hint="correct spec.backup.image, or let the nodes pull it: registry, network, imagePullSecrets",
+        hint="correct spec.backup.image, or check the registry, the network and imagePullSecrets",
     ),
     "SecretNotFound": ReasonMeaning(
-        exit_code=1, hint="create it in the cluster's namespace, or correct its name"
+        exit_code=1, hint="create the Secret in the cluster's namespace, or correct its name"
     ),
     "SecretKeyNotFound": ReasonMeaning(exit_code=1, hint="add the key to the Secret, or correct its name"),
     "ServiceAccountNotFound": ReasonMeaning(
-        exit_code=1, hint="create it, or correct spec.backup.jobTemplate.serviceAccountName"
+        exit_code=1, hint="create the ServiceAccount, or correct spec.backup.jobTemplate.serviceAccountName"
     ),
     "PodRefused": ReasonMeaning(
-        exit_code=1, hint="change the rule that refuses it, or spec.backup.jobTemplate so that it fits"
+        exit_code=1,
+        hint="change the rule that rejects the pod, or adjust spec.backup.jobTemplate to satisfy it",
     ),
     "ContainerRefused": ReasonMeaning(
         exit_code=1,
-        hint="correct spec.backup.image and spec.backup.jobTemplate so that the container may start",
+        hint="correct spec.backup.image and spec.backup.jobTemplate so that the container can start",
     ),
-    "VolumeNotMounted": ReasonMeaning(
-        exit_code=8, hint="look at the events of the Job's pod, and at its node"
-    ),
+    "VolumeNotMounted": ReasonMeaning(exit_code=8, hint="check the events of the Job's pod, and its node"),
     "Unschedulable": ReasonMeaning(
-        exit_code=8, hint="add room, or correct spec.backup.jobTemplate: resources, nodeSelector, tolerations"
+        exit_code=8,
+        hint="add capacity, or fix resources, nodeSelector or tolerations in spec.backup.jobTemplate",
     ),
-    "PodNotStarted": ReasonMeaning(exit_code=8, hint="look at the events of the Job's pod, and at its node"),
+    "PodNotStarted": ReasonMeaning(exit_code=8, hint="check the events of the Job's pod, and its node"),
     "OutOfMemory": ReasonMeaning(exit_code=8, hint="raise spec.backup.jobTemplate.resources.limits.memory"),
     "Evicted": ReasonMeaning(
-        exit_code=7, hint="it is tried again; if it happens often, give it requests or a priorityClassName"
+        exit_code=7,
+        hint="the run is retried; if this happens often, set resource requests or a priorityClassName",
     ),
-    "NodeLost": ReasonMeaning(exit_code=7, hint="look at the node; it is tried again on another one"),
+    "NodeLost": ReasonMeaning(exit_code=7, hint="check the node; the run is retried on another one"),
     "PodDeleted": ReasonMeaning(
         exit_code=7,
-        hint="was it deleted by hand, or its node drained? What a run stored, bao-backup list shows",
+        hint="check for a manual deletion or a node drain; bao-backup list shows what the run stored",
     ),
     "DeadlineExceeded": ReasonMeaning(
-        exit_code=7, hint="raise spec.backup.activeDeadlineSeconds, or look for what is slow"
+        exit_code=7, hint="raise spec.backup.activeDeadlineSeconds, or find out what is slow"
     ),
     "GateEnded": ReasonMeaning(exit_code=7, hint="run the gate again before you upgrade"),
-    "NoResult": ReasonMeaning(exit_code=8, hint="look at the log of the Job's pod"),
+    "NoResult": ReasonMeaning(exit_code=8, hint="check the log of the Job's pod"),
 }

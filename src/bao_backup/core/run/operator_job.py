@@ -177,5 +177,5 @@ class _Reader:
         return ConfigurationError(
             "read the environment",
             "; ".join(self.complaints),
-            hint="set them, or use --config FILE --cluster NAMESPACE/NAME",
+            hint="set these variables, or use --config FILE --cluster NAMESPACE/NAME",
         )

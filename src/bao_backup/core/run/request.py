@@ -25,9 +25,9 @@ def trigger_of_class(name: str) -> Trigger:
     """The trigger of a requested backup of this class. Raises ConfigurationError for another class."""
     if name not in REQUESTED_CLASSES:
         raise ConfigurationError(
-            f"make a backup of the class {name[:100]!r}",
+            f"take a backup of class {name[:100]!r}",
             f"expected {' or '.join(REQUESTED_CLASSES)}",
-            hint="name one of them",
+            hint="choose one of these classes",
         )
     return trigger_of_request(name)
 
@@ -57,8 +57,8 @@ def check_class(request: str, trigger: Trigger) -> None:
     if trigger is not trigger_of_request(request):
         raise ConfigurationError(
             f"wait for {request}",
-            "the manager is too old for --class, and made an ordinary backup of it",
-            hint="upgrade the manager, or leave --class out",
+            "the manager is too old for --class, and took an ordinary backup instead",
+            hint="upgrade the manager, or omit --class",
         )
 
 

@@ -41,10 +41,10 @@ _NAMED = {
 }
 _EVERY = "@every "
 _EXPECTED_CRON = (
-    'expected five fields (minute hour day-of-month month day-of-week, as in "0 2 * * *"), '
+    'expected five fields (minute hour day-of-month month day-of-week, such as "0 2 * * *"), '
     '@hourly, @daily, @weekly, @monthly, @yearly, or "@every 5m"'
 )
-_EXPECTED_ZONE = 'expected a name of the IANA time zone database, as "UTC" or "Europe/Berlin"'
+_EXPECTED_ZONE = 'expected an IANA time zone name, such as "UTC" or "Europe/Berlin"'
 # A zone's name must mean the same on every machine.
 _ZONES_OF_THE_MACHINE = {"local", "localtime", "posixrules"}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -57,7 +57,7 @@ _LONGEST_EXPRESSION = 256
 #: The number of cached schedules, and of cached gaps between slots for each.
 _SCHEDULES = 16_384
 _GAPS = 3
-_EXPECTED_ONE_DAY = "expected only one day field beside a step such as */10: schedulers disagree on both"
+_EXPECTED_ONE_DAY = "expected * in one day field if the other has a step like */10: schedulers differ on this"
 
 
 class Schedule(Value, frozen=True, kw_only=True):
@@ -116,7 +116,7 @@ class Schedule(Value, frozen=True, kw_only=True):
         search = _next_at_set_times if at_set_times else _next_repeated
         found = search(self.cron, _zone(self.time_zone), moment)
         if found is None:
-            raise ConfigurationError(f"find the next slot of {self.cron!r}", "none comes within 50 years")
+            raise ConfigurationError(f"find the next slot of {self.cron!r}", "no slot occurs within 50 years")
         return found
 
     def latest_between(self, after: datetime, until: datetime) -> datetime | None:
@@ -223,7 +223,7 @@ def _split_zone(text: str, time_zone: str, doing: str) -> tuple[str, str]:
     prefix, _, rest = text.partition(" ")
     zone = prefix.partition("=")[2]
     if time_zone not in {"UTC", zone}:
-        raise ConfigurationError(doing, f"expected one time zone, and there is {time_zone!r} beside it")
+        raise ConfigurationError(doing, f"expected one time zone, but {time_zone!r} is also set")
     return rest.strip(), zone
 
 
@@ -251,7 +251,7 @@ def _cron(text: str, doing: str) -> str:
     except CronSimError as error:
         raise ConfigurationError(doing, f"{error}: {_EXPECTED_CRON}") from error
     if comes is None:
-        raise ConfigurationError(doing, "expected a date that comes; this one never does")
+        raise ConfigurationError(doing, "expected a date that exists: this one never occurs")
     return cron
 
 
@@ -303,5 +303,5 @@ def _instants(wall: datetime, zone: tzinfo) -> list[datetime]:
 
 def _in_utc(moment: datetime) -> datetime:
     if moment.tzinfo is None:
-        raise InternalError("calculate a slot", "the time has no zone")
+        raise InternalError("calculate a slot", "the time has no time zone")
     return moment.astimezone(UTC)

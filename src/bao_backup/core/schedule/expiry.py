@@ -39,7 +39,7 @@ _TEXTS: dict[str, tuple[str, str]] = {
         "the token",
         "replace it, use a periodic token that outlasts the gap between backups, or log in by AppRole or JWT",
     ),
-    Credential.SERVER_CERTIFICATE: ("the server's certificate", "renew it, and let the server reload it"),
+    Credential.SERVER_CERTIFICATE: ("the server's certificate", "renew it, and reload the server"),
     Credential.CA: (
         "the CA of the server's certificate",
         "renew the CA, and add it to caFile or caSecretRef before the server uses it",
@@ -51,8 +51,8 @@ _TEXTS: dict[str, tuple[str, str]] = {
         "create a new one, and replace it in the store's credentials",
     ),
     Credential.SIGNING_KEY: (
-        "the trust in the signing key",
-        "sign with a new key, or move notAfter in spec.backup.trustedKeys",
+        "the signing key's trustedKeys entry",
+        "sign with a new key, or extend notAfter in spec.backup.trustedKeys",
     ),
 }
 

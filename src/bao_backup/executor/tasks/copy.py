@@ -153,7 +153,7 @@ def open_second(settings: RunSettings | None, environment: Mapping[str, str] | N
     """Open the secondary target of these settings. Raises ConfigurationError if there is none."""
     location = settings.copies if settings else None
     if settings is None or location is None:
-        hint = "give --into URL, or set spec.backup.secondaryTargets in the document"
+        hint = "pass --into URL, or set spec.backup.secondaryTargets in the document"
         raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
     if settings.secondary:
         return open_one_of_several(location, environment)
@@ -172,7 +172,7 @@ def check_same_keys(selected: SelectedBackups, url: str) -> None:
     prefix = parse_target_url(url).path_prefix.strip("/")
     if prefix not in ("", first):
         why = f"a copy keeps its key, which begins with {first or selected.namespace}/"
-        hint = f"leave {prefix} out of --into; to move backups below {prefix}, copy their folders with rclone"
+        hint = f"remove {prefix} from --into; to move backups under {prefix}, copy their folders with rclone"
         raise ConfigurationError(f"copy to {url}", why, hint=hint)
 
 
@@ -188,7 +188,7 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
     if order.into_primary:
         return CopyPlan(fallbacks, copies, None, next(iter(silent.values()), None), ())
     warnings = tuple(
-        f"the fallback target {name} did not answer, so backups that only it has were not copied: {error.why}"
+        f"the fallback target {name} is unavailable, so backups only it has were not copied: {error.why}"
         for name, error in silent.items()
     )
     try:
@@ -209,7 +209,7 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
     )
     if route.decrypted and order.role is Role.SECONDARY and not selected.identities:
         count = count_in_words(len(route.decrypted), "backup")
-        why = f"it stores plain backups, so {count} must be decrypted on the way; nothing was copied"
+        why = f"that target is not encrypted, so {count} must be decrypted first; nothing was copied"
         raise IdentityError(f"copy to {second.location}", why, hint=order.identity_hint)
     warnings += tuple(_describe_surprises(order, sources, route))
     return CopyPlan(sources, copies, _handover(order, first, copies, context.clock.now()), None, warnings)
@@ -306,16 +306,16 @@ def _describe_success(done: Copied) -> str:
     if left_out := sum(route.left_out for route in done.routes):
         gaps.append(describe_left_out(left_out))
     if archived := sum(route.archived for route in done.routes):
-        gaps.append(f"left out: {count_in_words(archived, 'archived backup')}")
+        gaps.append(f"skipped: {count_in_words(archived, 'archived backup')}")
     if done.too_old:
-        gaps.append(f"left out: {count_in_words(done.too_old, 'backup')} older than maxAge or --since")
+        gaps.append(f"skipped: {count_in_words(done.too_old, 'backup')} older than maxAge or --since")
     copied = f"{count_in_words(len(done.verdicts), 'backup')} copied ({size})"
     if gaps:
         parts = [f"{copied} to {done.location}", *gaps]
     else:
         parts = [f"{copied}: {done.location} is up to date with {' and '.join(done.sources)}"]
     if done.handover:
-        parts.append(f"{len(done.routes[0].verdicts)} of the copies went from there to the primary target")
+        parts.append(f"{len(done.routes[0].verdicts)} of them were copied from there to the primary target")
     return "; ".join(parts)
 
 
@@ -330,7 +330,7 @@ def _list_first(order: CopyOrder, copies: Sequence[StoredBackup], context: RunCo
         hint = f"{error.hint}; {order.second.location} has {newest[0].key}"
         if order.rules is not None:
             refill = f"bao-backup copy --target-name {order.rules.name} --into {selected.target_name}"
-            hint += f": if the disk is lost, refill it with the cluster's document: {refill}"
+            hint += f": if the disk was lost, copy the backups back using the cluster's document: {refill}"
         raise type(error)(error.doing, error.why, hint=hint)
     return Source(selected, order.role, backups)
 
@@ -442,7 +442,7 @@ def _describe_newer_copy(
     own = next((copy for copy in copies if copy.good and plain_key(copy.key) in keys), None)
     for newest in newest_good(copies):
         if own is not None and newest.taken > backups[0].taken:
-            gone = f"{newest.key} is not in {selected.store.location} any more: retention did not delete it"
+            gone = f"{newest.key} is missing from {selected.store.location}, and retention did not delete it"
             yield describe_sharing(second.store, (newest, own)) or gone
 
 
@@ -455,7 +455,7 @@ def _describe_gap(
         plain_key(backup.key) for backup in too_old if newest is not None and backup.taken > newest
     }:
         count = count_in_words(len(skipped), "backup")
-        yield f"{second.location} has a gap: maxAge or --since leaves out {count} made after its last copy"
+        yield f"{second.location} has a gap: maxAge or --since excludes {count} taken after its last copy"
 
 
 def _describe_own_holds(
@@ -471,5 +471,5 @@ def _describe_own_holds(
 
 
 def _same_place(second: OpenTarget) -> ConfigurationError:
-    hint = "name another bucket or folder"
-    return ConfigurationError(f"copy to {second.location}", "the backups are there already", hint=hint)
+    hint = "choose a different bucket or folder"
+    return ConfigurationError(f"copy to {second.location}", "source and destination are the same", hint=hint)

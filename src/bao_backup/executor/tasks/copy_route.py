@@ -91,7 +91,9 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
     # An object without a receipt never was a backup, and may stay for ever.
     broken = sum(backup.damaged or backup.lost for backup in left_out)
     warnings = (
-        [f"left out: {count_in_words(broken, 'damaged or lost backup')} (bao-backup list)"] if broken else []
+        [f"skipped: {count_in_words(broken, 'damaged or lost backup')} (see bao-backup list)"]
+        if broken
+        else []
     )
     if len(left_out) > broken:
         context.reporter.report(describe_left_out(len(left_out)))
@@ -137,7 +139,7 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
     if archived:
         count = count_in_words(len(archived), "archived backup")
         warnings.append(
-            f"left out: {count}, as {max(archived)}; bao-backup verify KEY prints how to thaw one"
+            f"skipped: {count}, such as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
     return RouteOutcome(verdicts, error, tuple(warnings), len(left_out), len(archived), broken)
@@ -150,7 +152,7 @@ def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
 
 def describe_left_out(count: int) -> str:
     """That so many backups are not copied."""
-    return f"left out: {count_in_words(count, 'backup')} not good (bao-backup list)"
+    return f"skipped: {count_in_words(count, 'unusable backup')} (see bao-backup list)"
 
 
 def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]:
@@ -160,8 +162,8 @@ def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]
         if broken.key in replaced and (broken.damaged or broken.lost):
             name = broken.key.rpartition("/")[2]
             yield (
-                f"{route.destination.location} encrypts, so it got an encrypted copy of {name}, and still "
-                f"has the broken plain one; remove that there with bao-backup discard {name}"
+                f"{route.destination.location} received an encrypted copy of {name}, but still "
+                f"has the damaged unencrypted one; remove it from that target with bao-backup discard {name}"
             )
 
 
@@ -198,5 +200,5 @@ def _explained(
     """A run that has no more time fails because of what is missing, and not as one that a person ended."""
     if not isinstance(interrupted, DeadlineError) or left <= 0:
         return interrupted
-    why = f"{interrupted.why}, and it still lacks {count_in_words(left, 'backup')}"
+    why = f"{interrupted.why}, with {count_in_words(left, 'backup')} left to copy"
     return CopiesMissingError(f"copy to {destination.location}", why)

@@ -106,7 +106,7 @@ def run_task(
         lambda: _Limit(seconds(), pause()),
         run,
         fail,
-        doing=kind.doing,
+        doing=f"run the {kind.doing} task",
         result_file=result_file,
         last=True,
         clock=clock,

@@ -94,8 +94,8 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
     first = errors[0]
     error = type(first)(
         f"prune {store.location}/{prefix}",
-        f"{len(errors)} not deleted, the first: {outcome.failed[0]}",
-        hint=f"{first.hint}; the next run tries again",
+        f"{len(errors)} not deleted, starting with {outcome.failed[0]}",
+        hint=f"{first.hint}; the next run will retry",
         details=first.details,
     )
     error.__cause__ = first

@@ -68,7 +68,7 @@ def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> R
     warnings = []
     if outcome.overdue:
         late = count_in_words(outcome.overdue, "backup")
-        warnings.append(f"{late} not read in time: raise maxBytesPerRun, or scrub more often")
+        warnings.append(f"{late} not verified in time: raise maxBytesPerRun, or scrub more often")
     result = result_of_verdicts(
         (*outcome.backups, *outcome.damaged),
         reason=NOTHING_READ if outcome.nothing_to_read else "BackupsVerified",

@@ -23,8 +23,8 @@ def check_newest_kept(store: Store, plan: Plan) -> None:
     if any(each.good and each.key == newest.key for each in catalogue(store.list(folder), folder)):
         return
     raise VerificationError(
-        f"delete older backups than {newest.key}",
-        "this newest good backup was deleted or found to be damaged since the plan was made",
+        f"delete backups older than {newest.key}",
+        "that backup, the newest good one, was deleted or found damaged after the plan was made",
         hint="run bao-backup prune again",
     )
 

@@ -89,4 +89,4 @@ class EvidenceKeeper:
     def _lose(self, error: StorageError) -> None:
         if not self._warned:
             self._warned = True
-            self._warn(f"reports will lack evidence of the deleted backups: {error.message}")
+            self._warn(f"reports will have no record of the deleted backups: {error.message}")

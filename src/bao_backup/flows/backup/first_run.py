@@ -10,8 +10,8 @@ from bao_backup.ports import Store
 
 #: The warning for stores that overwrite an object despite the condition.
 OVERWRITES = (
-    "the store ignores conditional writes: two starts of one run at the same moment could replace each"
-    " other's receipt; docs/reference/stores.md says more"
+    "the store ignores conditional writes: if the same run is started twice at once, one could overwrite"
+    " the other's receipt"
 )
 
 
@@ -50,7 +50,8 @@ def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> st
 def missing(store: Store, prefix: str, earlier: str) -> BackupsMissingError:
     """The error for an empty folder in which the backup `earlier` was stored."""
     return BackupsMissingError(
-        f"look for backups in {store.location}/{prefix}", f"there are none, and {earlier} was stored there"
+        f"find any backup in {store.location}/{prefix}",
+        f"the folder is empty, but {earlier} was stored there",
     )
 
 

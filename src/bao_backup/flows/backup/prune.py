@@ -161,7 +161,7 @@ def _drop(
         # `pin` looks for the receipt after it wrote the pin. So either it fails, or the pin is seen here.
         without_receipt = [backup.key for backup in free if receipt_key(backup.key) not in kept]
         pinned = {
-            key: ObjectLockedError(f"delete {store.location}/{key}", "somebody has just pinned it")
+            key: ObjectLockedError(f"delete {store.location}/{key}", "the backup was just pinned")
             for key in find_pinned(store, without_receipt, plan.made)
         }
         # Not earlier: where nothing may be deleted, each run would write the same backups again.
@@ -236,7 +236,7 @@ def _still_locked(
     for key, body in receipts.items():
         until = locked_until(body) if body and now else None
         if until is not None and now is not None and until > now:
-            why = f"it is locked until {until:%Y-%m-%d %H:%M:%S} UTC, as its receipt says"
+            why = f"the backup is locked until {until:%Y-%m-%d %H:%M:%S} UTC, according to its receipt"
             locked[key] = ObjectLockedError(f"delete {store.location}/{key}", why)
     return locked
 
@@ -310,8 +310,8 @@ def _restore(store: Store, key: str, receipt: bytes | None) -> bool:
 
 
 def _not_written_back(error: BaoBackupError, second: BaoBackupError) -> BaoBackupError:
-    why = f"{error.why}; nor could its receipt be written back: {second.why}"
-    hint = "bao-backup verify writes it again; without it, only maxAge drops the backup"
+    why = f"{error.why}; restoring its receipt also failed: {second.why}"
+    hint = "bao-backup verify writes a new receipt; without one, only maxAge drops the backup"
     return type(error)(error.doing, why, hint=hint, details=error.details)
 
 

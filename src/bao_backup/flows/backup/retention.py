@@ -113,7 +113,7 @@ def _failures(
         if not isinstance(error, ObjectArchivedError):
             yield key, error
         elif key in dropped:
-            why = "its receipt is archived, so it is kept: thaw it, or let a rule of the store expire it"
+            why = "kept because its receipt is archived: thaw the receipt, or let a lifecycle rule expire it"
             yield key, ObjectArchivedError(error.doing, why, hint=error.hint)
 
 
@@ -138,7 +138,7 @@ def _decoded(key: str, body: bytes | None, error: BaoBackupError | None) -> Rece
     if error is not None:
         return Doubt(why=f"its receipt cannot be read now: {error.why}", keep=True)
     if body is None:
-        return Doubt(why="its receipt is gone")
+        return Doubt(why="its receipt is missing")
     try:
         return decode_receipt(body, key)
     except ReceiptVersionError:
@@ -158,8 +158,8 @@ def refuse_wrong_clock(offset: timedelta | None, whose: str) -> None:
         return
     direction = "behind" if offset < timedelta() else "ahead of"
     apart = duration_in_words(abs(offset))
-    why = f"the {whose}'s clock is {apart} {direction} this machine's; nothing is deleted"
-    raise StorageClockError("apply the retention policy", why, hint="set this machine's clock (NTP)")
+    why = f"the {whose}'s clock is {apart} {direction} this machine's, so nothing was deleted"
+    raise StorageClockError("apply the retention policy", why, hint="synchronise this machine's clock (NTP)")
 
 
 def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, required: bool) -> None:

@@ -48,12 +48,12 @@ LIST_PAUSE = 1.0
 
 #: The warning for stores that do not support conditional writes.
 UNCONDITIONAL = (
-    "the store refuses conditional writes: two starts of one run at the same moment could replace each"
-    " other's receipt; docs/reference/stores.md says more"
+    "the store rejects conditional writes: if the same run is started twice at once, one could overwrite"
+    " the other's receipt"
 )
 NO_LOCK = (
-    "s3.objectLock is set, but the backup has no known lock: give the bucket a default retention, and the"
-    " identity the right s3:GetObjectRetention"
+    "s3.objectLock is set, but the backup has no known lock: set a default retention on the bucket, and"
+    " grant the identity s3:GetObjectRetention"
 )
 
 
@@ -102,7 +102,7 @@ class BackupObject:
             return None
         if receipt.nonce != self._settings.nonce:
             self._context.reporter.report(
-                f"{body.key} has a receipt that no start of this run wrote: replaced"
+                f"{body.key} has a receipt from a different run: it will be replaced"
             )
             return None
         return receipt if self._is_whole(body, receipt) else None
@@ -129,7 +129,7 @@ class BackupObject:
         The object is read back if `verify` requires that, and if its ETag has changed since the upload: some
         stores change it later.
         """
-        doing = f"check {self._store.location}/{self._settings.key}"
+        doing = f"verify {self._store.location}/{self._settings.key}"
         options = self._settings.target.s3
         if options and options.object_lock and stored.locked_until is None:
             self.warnings.append(NO_LOCK)
@@ -141,9 +141,9 @@ class BackupObject:
             if head.size != sent.size:
                 raise StoredDiffersError(doing, f"{head.size} bytes stored, {sent.size} sent")
             if self._settings.verify is VerifyLevel.FULL:
-                self._context.reporter.report("reading the backup again")
+                self._context.reporter.report("reading the backup back to verify it")
                 if read_back(self._store, head, self._context) != sent:
-                    raise StoredDiffersError(doing, "its SHA-256 differs from that of the sent data")
+                    raise StoredDiffersError(doing, "the stored SHA-256 does not match the uploaded data")
         except VerificationError as error:
             self._delete_own_object(stored, "is damaged")
             raise StoredDiffersError(doing, error.why) from error
@@ -153,11 +153,11 @@ class BackupObject:
         """Read back an object whose ETag changed. Raises ObjectChangedError unless it has the sent data."""
         same = False
         if head.size == sent.size:
-            self._context.reporter.report("its ETag differs from that of the upload: reading it back")
+            self._context.reporter.report("the object's ETag changed after the upload: reading it back")
             with suppress(VerificationError):
                 same = read_back(self._store, head, self._context) == sent
         if not same:
-            raise ObjectChangedError(doing, "another object took its place")
+            raise ObjectChangedError(doing, "the object was replaced after the upload")
 
     def _delete_own_object(self, stored: Stored, why: str) -> None:
         """Delete the object that this run stored, if it still exists. `why` is the reason."""
@@ -218,10 +218,14 @@ class BackupObject:
             # Another start replaced the backup after this one checked it. That start may have ended since,
             # and the receipt belongs to the replaced backup. So this start verifies the present object.
             if receipt.encryption:  # without a key it cannot, and so it stores a new snapshot
-                replaced = StorageError(f"check {head.key}", "another start of this run replaced it")
+                replaced = StorageError(
+                    f"verify {head.key}", "another instance of this run replaced the object"
+                )
                 replaced.restartable = True
                 raise replaced
-            self._context.reporter.report(f"{head.key} was replaced by another start of this run: reading it")
+            self._context.reporter.report(
+                f"{head.key} was replaced by another instance of this run: reading it"
+            )
             stored, contents = head, read_whole(self._store, head, self._context)
 
     def _compare_and_sign(self, receipt: Receipt) -> Receipt:
@@ -247,7 +251,7 @@ class BackupObject:
             record_reading(self._store, stored, receipt.sha256, now, self._signing_key)
         except (StorageError, VerificationError) as error:
             self.warnings.append(
-                f"{stored.key} replaced a backup; run verify, since this failed: {error.why}"
+                f"{stored.key} replaced a backup, but was not verified: {error.why}; run bao-backup verify"
             )
 
     def _put_receipt_or_delete_backup(self, receipt: Receipt, stored: Stored) -> None:
@@ -290,12 +294,14 @@ class BackupObject:
                 if existing == receipt:
                     return  # it was written, but the answer was lost
                 if existing is not None and _is_of_same_run(existing, receipt):
-                    raise ObjectExistsError(doing, "another start of this run finished first")
+                    raise ObjectExistsError(doing, "another instance of this run finished first")
                 if not _same(stored, self._store.head(receipt.key)):
-                    raise ObjectExistsError(doing, "it belongs to a backup that replaced this one")
+                    raise ObjectExistsError(
+                        doing, "the existing receipt belongs to a backup that replaced this one"
+                    )
                 self._store.replace(there, body)
                 return
-        raise ObjectChangedError(doing, f"it changed {RECEIPT_ATTEMPTS} times while it was being replaced")
+        raise ObjectChangedError(doing, f"the receipt changed {RECEIPT_ATTEMPTS} times during the update")
 
     def _existing_receipt(self) -> Receipt | None:
         """The existing receipt. None if it is invalid."""
@@ -332,6 +338,6 @@ def confirm_listed(store: Store, prefix: str, key: str, stop: Cancellation) -> t
         stop.wait(LIST_PAUSE)
     raise StorageError(
         f"list {store.location}/{prefix}",
-        f"{key} was stored, but is not listed: no command finds it",
+        f"{key} was stored, but is missing from the listing, so no command can find it",
         hint="check spec.backup.target: the endpoint must be the store's own, without the bucket",
     )

@@ -136,5 +136,5 @@ class Targets:
             self._calls[name].raise_its_error()
         except BaoBackupError as error:
             self.silent[name] = error
-            self.warn(f"the target {name} did not answer: {error.summary}")
+            self.warn(f"the target {name} is unavailable: {error.summary}")
         return self._listed.get(name)

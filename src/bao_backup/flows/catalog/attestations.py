@@ -64,7 +64,7 @@ def attest(
     Raises ObjectExistsError where another statement of this kind and second exists, and StorageError.
     """
     if predicate.time is None:
-        raise InternalError(f"write that {key} was {kind}", "the statement has no time")
+        raise InternalError(f"record that {key} was {kind}", "the statement has no time")
     name = attestation_key(key, kind, predicate.time)
     body = encode_attestation(kind, key, sha256, predicate, signing_key)
     try:
@@ -122,10 +122,10 @@ def read_statement(
     with DECODING:
         attestation = decode_attestation(body, kind, name.backup, trusted, name.moment)
         predicate = predicate_of(attestation, type_)
-    doing = f"read the attestation that {name.backup} was {kind}"
+    doing = f"read the {kind} attestation of {name.backup}"
     if predicate.time is None or predicate.time.replace(microsecond=0) != name.moment:
-        raise VerificationError(doing, "its time is not that of its name")
+        raise VerificationError(doing, "the attestation's time does not match its name")
     if trusted and not attestation.signed_by:
-        why = "no trusted key signed it, or not within the key's validity"
+        why = "no trusted key signed it within the key's validity period"
         raise UntrustedBackupError(doing, why)
     return Statement(attestation.sha256, predicate, attestation.signed_by, is_encrypted(attestation.key))

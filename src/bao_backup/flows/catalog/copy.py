@@ -154,7 +154,7 @@ class CopyFlow:
         try:
             self._copies.sweep(prefix)
         except (StorageError, InternalError) as error:
-            self._context.reporter.report(f"unfinished uploads of killed runs were not removed: {error.why}")
+            self._context.reporter.report(f"cannot remove incomplete uploads of killed runs: {error.why}")
 
     def changed(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
@@ -164,9 +164,9 @@ class CopyFlow:
         for backup in backups:
             key, size = backup.key, sizes.get(backup.key, backup.size)
             if backup.good and size != backup.size and not self._encrypted_apart(backup, size):
-                why = f"it has {backup.size} bytes, and the copy {size}: somebody changed one of them"
-                hint = "bao-backup verify finds the damaged one in each place; then copy the good one over it"
-                yield failed_verdict(key, StoredDiffersError(f"compare {key} with its copy", why, hint=hint))
+                why = f"the backup has {backup.size} bytes and its copy has {size}: one of them was modified"
+                hint = "run bao-backup verify in both targets, then copy the good one over the damaged one"
+                yield failed_verdict(key, StoredDiffersError(f"match {key} with its copy", why, hint=hint))
 
     def _encrypted_apart(self, backup: StoredBackup, size: int) -> bool:
         """Whether both are as long as their receipts say, and hold one snapshot. No two encryptions agree."""
@@ -307,7 +307,7 @@ class CopyFlow:
 
     def _confirm_sent(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
         if not self._confirm(receipt, self._copies.head(receipt.key), *ruled_out):
-            raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from what was sent")
+            raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from the uploaded data")
 
     def _encrypt(self, backup: StoredBackup, original: Receipt) -> None:
         """No two encryptions are alike. So an object that is there is replaced, and its receipt with it."""
@@ -315,7 +315,9 @@ class CopyFlow:
         there, earlier = self._head_of_copy(key), self._head_of_copy(receipt_key(key))
         if earlier is not None:
             if read_receipt(self._copies, key).before_encryption() != original:
-                raise ObjectExistsError(f"copy {original.key}", "the target has another receipt for it")
+                raise ObjectExistsError(
+                    f"copy {original.key}", "the target has a different receipt for this backup"
+                )
             copy = self._open(self._copies, key) if there else None
             if copy and (damaged := damage_inside(copy)) and damaged.reason != DecryptedDiffersError.reason:
                 raise still_bad(copy, damaged)
@@ -343,7 +345,9 @@ class CopyFlow:
         plain = encrypted.before_encryption()
         there, earlier = self._head_of_copy(plain.key), self._head_of_copy(receipt_key(plain.key))
         if earlier is not None and read_receipt(self._copies, plain.key) != plain:
-            raise ObjectExistsError(f"copy {encrypted.key}", "the target has another receipt for it")
+            raise ObjectExistsError(
+                f"copy {encrypted.key}", "the target has a different receipt for this backup"
+            )
         self._record_relay(backup, plain.key, plain)
         if there is None or not self._confirm(plain, there):
             origin = f"{self._source.location}/{encrypted.key}"

@@ -58,18 +58,18 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     try:
         record = attest(store, AttestationKind.DAMAGED, key, sha256, damaged, _signing_key(source))
     except ObjectExistsError:
-        outcome = f"it was recorded as damaged before; {_way_out(source)}"
+        outcome = f"the backup is already marked as damaged; {_way_out(source)}"
     except StorageError as refused:
         verify = source.command("verify", key.rpartition("/")[2])
         command = verify if type(error) in WRONG_BYTES else "this command again"
         outcome = (
-            f"it still counts as good, because the damage could not be recorded ({refused.why}); "
-            f"to record it, use credentials that may write, and run {command}"
+            f"the backup still counts as good, because the damage could not be recorded ({refused.why}); "
+            f"to record it, use credentials with write permission, and run {command}"
         )
     else:
-        outcome = f"it is recorded as damaged, and does not count as good any more; {_way_out(source)}"
+        outcome = f"the backup is now marked as damaged, and no longer counts as good; {_way_out(source)}"
         if warning := exempt_if_pinned(store, key, record):
-            source.context.reporter.report(f"warning: {key} is recorded as damaged; {warning}")
+            source.context.reporter.report(f"warning: {key} is marked as damaged; {warning}")
     return type(error)(error.doing, error.why, hint=f"{error.hint}; {outcome}", details=error.details)
 
 
@@ -98,14 +98,14 @@ def shares_damage(damaged: DamagedBackup, original: Receipt | None, copy: Receip
 
 def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationError:
     """The error for a backup with whole bytes, in which `prove` or a drill found damage."""
-    why = f"its snapshot was found bad on {damaged.found:%Y-%m-%d} ({damaged.reason}), despite its checksums"
+    why = f"its checksums match, but it was found damaged on {damaged.found:%Y-%m-%d} ({damaged.reason})"
     check = (
         "verify --identity"
         if damaged.reason == DecryptedDiffersError.reason
         else "the prove or drill that failed"
     )
-    hint = f"do not rely on this backup; it counts again when {check} passes here"
-    return VerificationError(f"check {source.name}", why, hint=f"{hint}; {_way_out(source)}")
+    hint = f"do not rely on this backup; the mark is cleared when {check} passes in this target"
+    return VerificationError(f"verify {source.name}", why, hint=f"{hint}; {_way_out(source)}")
 
 
 def _way_out(source: SnapshotSource) -> str:
@@ -147,7 +147,7 @@ def _keep_in_history(source: SnapshotSource, name: AttestationName) -> None:
     try:
         keep_statement(_store_of(source), source.stored, attestation_key(*name), source.context.clock.now())
     except StorageError as error:
-        source.context.reporter.report(f"warning: reports will lack the earlier damage: {error.message}")
+        source.context.reporter.report(f"warning: reports will not show the earlier damage: {error.message}")
 
 
 def _is_for(damaged: DamagedBackup, errors: Iterable[type[VerificationError]]) -> bool:
@@ -187,5 +187,5 @@ def _signing_key(source: SnapshotSource) -> SigningKey | None:
     try:
         return source.recorder.signing_key()
     except ConfigurationError as error:  # damage counts without a signature, too
-        source.context.reporter.report(f"warning: the record of the damage is not signed: {error.message}")
+        source.context.reporter.report(f"warning: the damage record is not signed: {error.message}")
         return None

@@ -24,7 +24,7 @@ def open_download(
     except ObjectArchivedError:
         receipt, missing = None, f"warning: the receipt of {key} is archived"
     if receipt is None:
-        context.reporter.report(f"{missing}: proven by its own checksums alone")
+        context.reporter.report(f"{missing}: verified against its internal checksums only")
     return SnapshotSource(store, stored, context, receipt, recorder)
 
 

@@ -87,7 +87,7 @@ class Examiner:
     def _judge(self, backup: StoredBackup) -> _Judged:
         if backup.lost:  # its receipt still tells that it was taken, and after which backup
             judged = self._judge(replace(backup, lost=False, proven=True))
-            return judged._replace(why="somebody deleted it, and left its receipt")
+            return judged._replace(why="it was deleted, and only its receipt remains")
         if not backup.proven and not backup.damaged:
             return _Judged("it has no receipt")
         signed_by = ""
@@ -96,15 +96,15 @@ class Examiner:
             if self._trusted:
                 signed_by = signer_of(self._store, receipt, self._trusted)
         except ObjectArchivedError:
-            return _Judged("it is recorded as damaged" if backup.damaged else RECEIPT_ARCHIVED)
+            return _Judged("it is marked as damaged" if backup.damaged else RECEIPT_ARCHIVED)
         except (ObjectNotFoundError, VerificationError) as error:
             return _Judged(error.why)
         doubt = doubt_about(backup, receipt, count_adopted=True)
         why = doubt.why if doubt else ""
         if backup.damaged:
-            why = "its bytes are damaged"
+            why = "its data is damaged"
         elif backup.misdated:
-            why = "its name has a later time than the object"
+            why = "the time in its name is later than its upload"
         return _Judged(why, receipt, signed_by)
 
     def examine(self, backup: StoredBackup) -> tuple[ReportedBackup, list[RejectedStatement]]:
@@ -123,7 +123,7 @@ class Examiner:
             except UNREADABLE as error:
                 rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
         if backup.damaged and damages and damages[-1].kind is not AttestationKind.VERIFIED:
-            why = "it is recorded as damaged"
+            why = "it is marked as damaged"
         for damage in damages:
             known = any(each.kind is damage.kind and not each.passed for each in findings)
             if damage.time >= self._since and not known:
@@ -162,10 +162,14 @@ class Examiner:
     def _finding(self, name: AttestationName, receipt: Receipt | None) -> Finding:
         """Read one statement. Raises VerificationError if it does not count."""
         if name.moment > self._now:
-            raise VerificationError(f"read {attestation_key(*name)}", "its time is in the future")
+            raise VerificationError(
+                f"read {attestation_key(*name)}", "the attestation is dated in the future"
+            )
         finding, sha256 = self._read(name)
         if receipt is not None and sha256 not in {receipt.sha256, receipt.plain.sha256}:
-            raise VerificationError(f"read {attestation_key(*name)}", "it is about other bytes")
+            raise VerificationError(
+                f"read {attestation_key(*name)}", "the attestation's digest does not match the backup"
+            )
         return finding
 
     def _read(self, name: AttestationName) -> tuple[Finding, str]:

@@ -37,13 +37,13 @@ class Fork(NamedTuple):
     @property
     def warning(self) -> str:
         """For a reader of "latest"."""
-        return f"{self.chosen} may be of either side of a fork: {self.description}"
+        return f"{self.chosen} may be from either side of a fork: {self.description}"
 
     def refusal(self, advice: Advice) -> BackupUnexpectedError:
         """The error of a restore that no person confirms."""
         sides = self.sides or {"the newest backup": self.chosen}
         ways = "; ".join(f"for {side}, {advice.restore_key(key)}" for side, key in sides.items())
-        why = f"the cluster's history has forked, and only a person can choose a side: {self.description}"
+        why = f"the cluster's history has forked, and you must choose a side: {self.description}"
         return BackupUnexpectedError("choose the newest backup", why, hint=f"nothing was restored; {ways}")
 
 

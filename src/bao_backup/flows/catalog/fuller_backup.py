@@ -28,7 +28,7 @@ def describe_fuller(store: Readable, chosen: StoredBackup, backups: Sequence[Sto
     try:
         before, after = (read_receipt(store, each.key) for each in (fuller, chosen))
     except BaoBackupError as error:
-        return f"{marked[-1].key} has shrunk; compare them: {error.why}"
+        return f"{marked[-1].key} has shrunk, and the backups could not be compared: {error.why}"
     areas = lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT)
     if not areas and (slowly := lost_since(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)):
         lacking = count_in_words(sum(area.lost for area in slowly), "record")

@@ -119,5 +119,5 @@ class EntryObjects:
 
     def _body(self, key: str) -> bytes:
         if key not in self._bodies:
-            raise ObjectNotFoundError(f"read {key}", "the history does not have it")
+            raise ObjectNotFoundError(f"read {key}", "not found in the history")
         return self._bodies[key]

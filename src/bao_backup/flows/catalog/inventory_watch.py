@@ -19,6 +19,7 @@ from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.run.outcome import SHRUNK
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.inventory_change import AreaChange
 from bao_backup.flows.catalog.continuity import Comparison, compare_with_predecessors, write_mark
@@ -72,9 +73,11 @@ class InventoryWatch:
         accept = f"bao-backup accept {key.rpartition('/')[2]}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
         if self.restore is not None:
-            # The cause comes first: a manager keeps only a few warnings.
-            return (f"this backup has shrunk, and {describe_restore(self.restore)}; {hold}", *losses)
-        return (*losses, f"the paths of these mounts: {command}", hold)
+            # The cause comes first: a result keeps only a few warnings.
+            lines = (f"{describe_restore(self.restore)}; {hold}", *losses)
+        else:
+            lines = (*losses, f"to list the paths of these mounts, run: {command}", hold)
+        return tuple(SHRUNK + line for line in lines)
 
     def compare(self, receipt: Receipt) -> Receipt:
         """Mark the backup if it has shrunk or forked. Returns the receipt, which notes that it was compared.
@@ -95,7 +98,7 @@ class InventoryWatch:
                     self.lost, self.previous, self.restore = mark.areas, mark.previous, mark.restore
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
             known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
-            self.fault = f"not compared with the backup before: {known.why}"
+            self.fault = f"cannot compare with the previous backup: {known.why}"
         return replace(receipt, compared=not self.fault, peaks=found.peaks)
 
     def _new_marks(self, key: str, marks: Sequence[Mark], backups: Sequence[StoredBackup]) -> list[Mark]:

@@ -110,7 +110,7 @@ def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents
         deque(fed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
         return reader.finish()
     except ArchiveError as error:
-        raise type(error)(f"prove {store.location}/{stored.key}", error.why, hint="run it again") from error
+        raise type(error)(f"verify {store.location}/{stored.key}", error.why, hint="retry the run") from error
 
 
 def read_back(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
@@ -124,8 +124,8 @@ def read_back(store: Readable, stored: Stored, context: RunContext) -> Fingerpri
 
 def compare(receipt: Receipt, contents: Contents | Fingerprint) -> None:
     """Raise StoredDiffersError if the object differs from the receipt."""
-    doing = f"compare {receipt.key} with its receipt"
+    doing = f"verify {receipt.key} against its receipt"
     if contents.size != receipt.size:
-        raise StoredDiffersError(doing, f"{contents.size} bytes, the receipt says {receipt.size}")
+        raise StoredDiffersError(doing, f"found {contents.size} bytes, but the receipt says {receipt.size}")
     if contents.sha256 != receipt.sha256:
-        raise StoredDiffersError(doing, "its SHA-256 is not the receipt's")
+        raise StoredDiffersError(doing, "the SHA-256 does not match the receipt")

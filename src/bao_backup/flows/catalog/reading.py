@@ -38,8 +38,8 @@ from bao_backup.flows.catalog.read import (
 from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt, none_fits
 
-_OF_STORES = "do not restore from it; take another backup, and find out who else writes to the store"
-_OF_FILES = "do not restore from it; use a complete file from the download command or from the server"
+_OF_STORES = "do not restore this backup; take a new one, and find out who else writes to the store"
+_OF_FILES = "do not restore this file; get a complete one from the download command or the server"
 
 
 def read_chunks(
@@ -89,7 +89,7 @@ def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
     It needs no key. Raises as `read_chunks`.
     """
     if source.receipt is None:
-        raise _no_identity(source, "it is encrypted, and has no receipt to compare it with")
+        raise _no_identity(source, "the backup is encrypted, and has no receipt to compare it with")
     first = Tally()
     yield from first.count(stored_chunks(source.store, source.stored, source.context))
     try:
@@ -132,13 +132,13 @@ def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Ite
 
 def unknown_format(source: SnapshotSource, error: BaoBackupError) -> NotASnapshotError:
     """The error for a whole snapshot that cannot be parsed."""
-    why = f"its checksums are right, but its format is unknown: {error.why}"
-    return NotASnapshotError(f"read {source.name}", why, hint="a newer bao-backup may know the format")
+    why = f"the checksums match, but the format is unknown: {error.why}"
+    return NotASnapshotError(f"read {source.name}", why, hint="a newer bao-backup may support the format")
 
 
 def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
     if not source.context.identities:
-        raise _no_identity(source, "it is encrypted, and no identity is given")
+        raise _no_identity(source, "the backup is encrypted, and no identity was given")
     first, receipt = Tally(), source.receipt
     stored = first.count(stored_chunks(source.store, source.stored, source.context))
     try:
@@ -165,13 +165,13 @@ def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackup
     stored, plain, again = Tally(), Tally(), _Beginning(first)
     chunks = again.watch(stored.count(stored_chunks(source.store, source.stored, context)))
     try:
-        context.reporter.report(f"{error.why}: reading it a second time, to confirm that")
+        context.reporter.report(f"{error.why}: reading it again to confirm")
         if context.identities:
             with suppress(ArchiveError, IdentityError):
                 deque(plain.count(decrypt(chunks, context.identities, source.name)), maxlen=0)
         deque(chunks, maxlen=0)
         if receipt is not None and read_receipt(source.store, source.stored.key) != receipt:
-            return ObjectChangedError(doing, "its receipt was replaced meanwhile")
+            return ObjectChangedError(doing, "the receipt was replaced during the read")
     except StorageError as failure:
         return _unconfirmed(doing, error, failure)
     if stored.size != source.stored.size or not again.same or (first.ended and first.size != stored.size):
@@ -190,13 +190,13 @@ def _confirmed(
         except StoredDiffersError as wrong:
             return record_damage(source, StoredDiffersError(wrong.doing, wrong.why, hint=_OF_STORES))
     if isinstance(error, IdentityError):
-        return _no_identity(source, "no given identity decrypts it")
+        return _no_identity(source, "none of the given identities can decrypt it")
     if receipt is None:
-        return ArchiveError(f"prove {source.name}", error.why, hint=_OF_FILES, details=error.details)
+        return ArchiveError(f"verify {source.name}", error.why, hint=_OF_FILES, details=error.details)
     if plain == receipt.plain:
         return unknown_format(source, error)
-    why = f"it does not decrypt to the snapshot in its receipt: {error.why}"
-    return record_damage(source, DecryptedDiffersError(f"prove {source.name}", why, hint=_OF_STORES))
+    why = f"the decrypted snapshot does not match the receipt: {error.why}"
+    return record_damage(source, DecryptedDiffersError(f"verify {source.name}", why, hint=_OF_STORES))
 
 
 class _Beginning:
@@ -218,10 +218,10 @@ class _Beginning:
 
 
 def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None = None) -> StorageError:
-    why = f"not checked: one reading failed ({error.why}), and"
+    why = f"not checked: the first read failed ({error.why}), and"
     if failure is None:
-        return ReadingsDifferError(doing, f"{why} a second one did not confirm that")
-    why = f"{why} the second was impossible: {failure.why}"
+        return ReadingsDifferError(doing, f"{why} a second read did not confirm the failure")
+    why = f"{why} a second read was not possible: {failure.why}"
     return type(failure)(doing, why, hint=failure.hint, details=failure.details)
 
 
@@ -233,10 +233,10 @@ def _verdict(
     try:
         if source.receipt is None and (other := _other_format(source, error)):
             return other
-        source.context.reporter.report(f"{error.why}: reading it a second time, to confirm that")
+        source.context.reporter.report(f"{error.why}: reading it again to confirm")
         same, whole = _read_again(source, first)
         if source.receipt is not None and read_receipt(source.store, source.stored.key) != source.receipt:
-            return ObjectChangedError(doing, "its receipt was replaced meanwhile")
+            return ObjectChangedError(doing, "the receipt was replaced during the read")
     except StorageError as failure:
         return _unconfirmed(doing, error, failure)
     # A first reading that only ended early has the same beginning as a whole second one.
@@ -245,7 +245,7 @@ def _verdict(
     if whole:
         return unknown_format(source, error)
     hint = _OF_STORES if source.store.location else _OF_FILES
-    doing = f"prove {source.name}" if isinstance(error, ArchiveError) else error.doing
+    doing = f"verify {source.name}" if isinstance(error, ArchiveError) else error.doing
     return record_damage(source, type(error)(doing, error.why, hint=hint, details=error.details))
 
 
@@ -254,11 +254,11 @@ def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupErr
     doing = f"read {source.name}"
     head = read_small(source.store, source.stored.key, HEAD_SIZE)[:HEAD_SIZE]
     if head.startswith(AGE_MAGIC) and source.stored.key.endswith(".snap.age"):
-        return _no_identity(source, "it is encrypted, and no identity is given")
+        return _no_identity(source, "the backup is encrypted, and no identity was given")
     layers, consul, unrelated = find_wrapping(head)
     if consul:
         hint = "restore it with consul snapshot restore; bao-backup reads Raft snapshots of OpenBao and Vault"
-        return NotASnapshotError(doing, "it is a snapshot of Consul", hint=hint)
+        return NotASnapshotError(doing, "this is a Consul snapshot", hint=hint)
     if layers and not unrelated:
         file, fetch = source.stored.key, ""
         if source.store.location:
@@ -270,8 +270,8 @@ def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupErr
         hint = f"unpack it, then use {unpacked_name(file)}: {fetch}{unpack_command(layers, file)}"
         return SnapshotPackedError(doing, why, hint=hint)
     if unrelated or not GZIP_MAGIC.startswith(head[: len(GZIP_MAGIC)]):
-        hint = "it is no snapshot, or is packed in an unknown way; the command `file` may name its format"
-        return ArchiveError(f"prove {source.name}", error.why, hint=hint)
+        hint = "this is not a snapshot, or is packed in an unknown format; the `file` command may identify it"
+        return ArchiveError(f"verify {source.name}", error.why, hint=hint)
     return None
 
 

@@ -36,7 +36,7 @@ class Replacement(NamedTuple):
         """The error of a restore that no person confirms."""
         hint = (
             "nothing was restored; if the newest backup is the right one, name its key; "
-            f"for the fuller one, {advice.restore_key(self.fuller)}"
+            f"for the one with more data, {advice.restore_key(self.fuller)}"
         )
         return BackupUnexpectedError("choose the newest backup", self.description, hint=hint)
 
@@ -66,14 +66,14 @@ def find_replacement(
                 continue
             after = _first_receipt(store, [marked], ()) or receipt
         except (StorageError, VerificationError) as error:
-            why = f"{marked.key} has shrunk, and may be of a new, empty cluster: {error.why}"
+            why = f"{marked.key} has shrunk, and may be from a new, empty cluster: {error.why}"
             return found or Replacement("", marked.key, earlier[0].key, why)
         # After several new clusters, an older loss counts only if the fuller backup so far has it, too.
         if before.cluster.id == after.cluster.id or _is_back(before, after, fullest or receipt):
             continue
         fullest, lost = before, _count_lost(before, receipt)
         lacking = count_in_words(lost, "record") if lost else "data"
-        why = f"{chosen.key} is of a new cluster, and lacks {lacking} that {before.key} holds"
+        why = f"{chosen.key} is from a new cluster, and lacks {lacking} that {before.key} holds"
         found = Replacement(receipt.cluster.id, marked.key, before.key, why)
     return found
 

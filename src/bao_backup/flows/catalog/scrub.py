@@ -87,7 +87,7 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
 
 def still_damaged(key: str) -> VerifiedBackup:
     """The verdict on a backup that is recorded as damaged, and was not read again."""
-    return failed_verdict(key, StoredDiffersError(f"read {key}", "an earlier reading found it damaged"))
+    return failed_verdict(key, StoredDiffersError(f"verify {key}", "an earlier check found it damaged"))
 
 
 def trusted_readings(

@@ -25,11 +25,11 @@ def describe_sharing(store: Readable, backups: Iterable[StoredBackup]) -> str:
     ids = {each.cluster.id for each in receipts if each.trigger is not Trigger.PRE_RESTORE} - {""}
     if len(ids) > 1:
         names = " and ".join(sorted(ids))
-        return f"the clusters {names} share this folder: give each a name or a pathPrefix of its own"
+        return f"the clusters {names} share this folder: give each its own name or pathPrefix"
     slots = Counter(receipt.slot for receipt in receipts if receipt.trigger is Trigger.SCHEDULED)
     if sum(count > 1 for count in slots.values()) > 1:
         return (
-            "two managers back up this cluster, since slots have two backups: stop one of them, because "
+            "two managers are backing up this cluster (slots have two backups each): stop one, because "
             "retention counts both"
         )
     return ""

@@ -62,14 +62,14 @@ def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> 
 
     Raises UntrustedBackupError if there is none, StorageError if the store does not respond.
     """
-    doing = f"check the signature of {receipt.key}"
+    doing = f"verify the signature of {receipt.key}"
     if receipt.finished is None:
         raise UntrustedBackupError(doing, "its receipt was written by verify, not by a run")
     name = AttestationName(receipt.key, AttestationKind.TAKEN, receipt.finished.replace(microsecond=0))
     try:
         statement = read_statement(store, name, SignedReceipt, trusted)
     except ObjectNotFoundError:
-        raise UntrustedBackupError(doing, "it is not signed") from None
+        raise UntrustedBackupError(doing, "the backup is not signed") from None
     except VerificationError as error:
         raise UntrustedBackupError(doing, error.why) from error
     # A copy that encrypts has its original's signature. The reader compares what it decrypts with that.

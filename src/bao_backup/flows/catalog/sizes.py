@@ -19,8 +19,8 @@ def find_wrong_sizes(store: Readable, backups: Iterable[StoredBackup]) -> list[s
         except (ObjectNotFoundError, ObjectArchivedError, ReceiptVersionError):
             continue  # retention has deleted it since the listing, or nothing can be said of it
         except VerificationError as error:
-            faults.append(f"{backup.key} does not count: {error.why}")
+            faults.append(f"{backup.key} is not usable: {error.why}")
         else:
             if size != backup.size:
-                faults.append(f"{backup.key} has {backup.size} bytes, and its receipt says {size}")
+                faults.append(f"{backup.key} has {backup.size} bytes, but its receipt says {size}")
     return faults

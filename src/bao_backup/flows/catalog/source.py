@@ -101,6 +101,6 @@ def open_source(
     except (StorageError, VerificationError) as error:
         receipt = None
         context.reporter.report(
-            f"warning: {stored.key} is checked by its own checksums alone: {error.summary}"
+            f"warning: {stored.key} is verified against its internal checksums only: {error.summary}"
         )
     return SnapshotSource(store, stored, context, receipt, recorder)

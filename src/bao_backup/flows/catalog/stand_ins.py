@@ -94,7 +94,7 @@ class Copies:
         try:
             source = open_copy(copy)
             if copy.receipt is not None and source.receipt != copy.receipt:
-                raise ObjectChangedError(f"read {source.name}", "its receipt was replaced meanwhile")
+                raise ObjectChangedError(f"read {source.name}", "the receipt was replaced during the read")
         except (StorageError, VerificationError) as error:
             self._failures.append(error)
             raise
@@ -131,7 +131,7 @@ class Copies:
         (_, first), *later = given_up
         if not later:
             raise first
-        too = (f"the copy in the target {name} failed, too: {failure.message}" for name, failure in later)
+        too = (f"the copy in the target {name} also failed: {failure.message}" for name, failure in later)
         hint = "; ".join((first.hint, *too))
         raise type(first)(first.doing, first.why, hint=hint, details=first.details) from error
 

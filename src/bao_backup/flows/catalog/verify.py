@@ -134,7 +134,7 @@ class VerifyFlow:
         source = SnapshotSource(store, head, self._context, receipt, self._recorder)
         contents = check_backup(source)
         if contents is not None and not is_backup_key(key):
-            note = "whole; another tool stored it, so it gets no receipt, and does not count as a backup"
+            note = "intact; another tool stored it, so it gets no receipt and does not count as a backup"
             return VerifiedBackup(
                 key=key,
                 verdict=VerifyVerdict.PROVEN,
@@ -165,7 +165,7 @@ class VerifyFlow:
             now = self._context.clock.now()
             record_reading(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
         except StorageError as error:
-            return f"whole, but the time of this reading was not written: {error.why}"
+            return f"intact, but the verification could not be recorded: {error.why}"
         return ""
 
     def _adopt(self, stored: Stored, contents: Contents) -> Receipt:

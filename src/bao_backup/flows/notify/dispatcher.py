@@ -276,7 +276,7 @@ class Dispatcher:
         if message.kind is Kind.SUMMARY:
             start = period_start(channel.notifier.role.summary, message.time)
             self._ledger.summaries = self._ledger.summaries | {name: start}
-            self._log(f"sent {name} its summary", None)
+            self._log(f"sent the summary to {name}", None)
             return
         channel.history = with_sent(channel.history, message.notices, self._clock.monotonic())
         channel.last_kind = message.kind
@@ -285,7 +285,7 @@ class Dispatcher:
             listed = [each for each in message.notices if (each.cluster, each.code, each.subject) in own]
             if listed:
                 self._ledger.entries = delivered(self._ledger.entries, name, listed, message.time)
-            self._log(f"told {name}: {message.title.removeprefix('bao-backup: ')}", None)
+            self._log(f"notified {name}: {message.title.removeprefix('bao-backup: ')}", None)
 
     def _note(self, name: str, message: Message, error: BaoBackupError | None) -> None:
         last = next((each for each in reversed(self._deliveries) if each.receiver == name), None)

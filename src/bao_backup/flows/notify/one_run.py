@@ -94,7 +94,7 @@ class RunNotifications:
     ) -> None:
         """Tell each failure, the end of earlier findings, and what an earlier run could not deliver."""
         subject = self._job.subject if cluster else self._job.name
-        unnamed = "the target of the copies" if self._command == "copy" else "the primary target"
+        unnamed = "the copy target" if self._command == "copy" else "the primary target"
         raised = (*run_findings(run), *loss_findings(self._take_notes(run).holdings, unnamed))
         completed = (with_commands(finding, cluster, complete) for finding in raised)
         findings = (replace(finding, subject=finding.subject or subject) for finding in completed)

@@ -112,9 +112,9 @@ def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) ->
 
     def failed(error: BaseException) -> Exception:
         if isinstance(error, pyrage.DecryptError) and "No matching keys" in str(error):
-            return none_fits(f"decrypt {name}", "not checked: no given identity fits it", given)
+            return none_fits(f"decrypt {name}", "not checked: none of the given identities matches", given)
         if isinstance(error, pyrage.DecryptError | OSError):
-            return ArchiveError(f"decrypt {name}", "it is no whole age file", details=str(error))
+            return ArchiveError(f"decrypt {name}", "not a complete age file", details=str(error))
         return InternalError.unforeseen(f"decrypt {name}", error)
 
     return _pumped(
@@ -132,11 +132,11 @@ def _with_bounded_header(chunks: Iterable[bytes], name: str) -> Iterator[bytes]:
         if not AGE_MAGIC.startswith(head[: len(AGE_MAGIC)]):
             # The library would also take ASCII armor, in which the header cannot be measured.
             raise ArchiveError(
-                f"decrypt {name}", "it is no whole age file", details="it does not begin as one"
+                f"decrypt {name}", "not a complete age file", details="the age header is missing"
             )
         if size > MAX_HEADER_BYTES or head.count(b"\n", 0, size) > MAX_HEADER_LINES:
             limits = f"{MAX_HEADER_BYTES // 1024} KiB and {MAX_HEADER_LINES} lines"
-            why = f"it is no whole age file: its header does not end within {limits}"
+            why = f"not a complete age file: its header exceeds {limits}"
             raise ArchiveError(f"decrypt {name}", why)
         if end:
             break
@@ -225,7 +225,7 @@ def _pumped(
                 raise failed(done) from done
             output, more = done
             if chunk and not more:
-                raise failed(OSError("bytes follow its end"))
+                raise failed(OSError("unexpected data after the end"))
             pipe.inputs.put(chunk)
             if output:
                 yield output

@@ -31,7 +31,7 @@ class _Impatient:
         #: Seconds that calls took to fail. Retries at several levels would add up to many minutes.
         self._wasted = 0.0
         self._store = self._wait(lambda _: open_store())
-        self._doing = f"use {self._store.location}"
+        self._doing = f"access {self._store.location}"
 
     def __getattr__(self, name: str) -> Any:
         found = getattr(self._store, name)
@@ -91,5 +91,7 @@ class _Impatient:
     def _raise_if_over(self, silent: float) -> None:
         if self._wasted + silent >= self._seconds:
             self._wasted = self._seconds
-            why = f"it was silent or failed for {self._seconds:g} s"
-            raise StorageUnreachableError(self._doing, why, hint="check that the store or its disk answers")
+            why = f"no successful response for {self._seconds:g} s"
+            raise StorageUnreachableError(
+                self._doing, why, hint="check that the store or its disk is responding"
+            )

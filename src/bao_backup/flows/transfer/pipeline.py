@@ -142,7 +142,7 @@ def transfer_with_restarts(
             if not error.restartable:
                 raise
             context.cancellation.raise_if_cancelled()
-            context.reporter.report(f"attempt {attempt} failed ({error.why}); trying again")
+            context.reporter.report(f"attempt {attempt} failed ({error.why}); retrying")
     return transfer(store, key, read(), context.cancellation, limit=limit)
 
 

@@ -105,8 +105,8 @@ SETUP = 'MountVolume.SetUp failed for volume "credentials" : '
             'mounts has no key "ca.crt"',
         ),
         (f'{SETUP}failed to fetch token: serviceaccounts "a" not found', "ServiceAccountNotFound", '"a"'),
-        (f'{SETUP}configmap "ca" not found', "VolumeNotMounted", 'configmap "ca" not found; look'),
-        (f"{SETUP}failed to sync secret cache: timed out", "VolumeNotMounted", "timed out; look"),
+        (f'{SETUP}configmap "ca" not found', "VolumeNotMounted", 'configmap "ca" not found; check'),
+        (f"{SETUP}failed to sync secret cache: timed out", "VolumeNotMounted", "timed out; check"),
         ("", "VolumeNotMounted", "start a:;"),
     ],
 )
@@ -135,7 +135,7 @@ def test_what_a_containers_configuration_says(text: str, reason: str, words: str
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        (ACCOUNT, "ServiceAccountNotFound", 'no ServiceAccount "b"; create it'),
+        (ACCOUNT, "ServiceAccountNotFound", 'no ServiceAccount "b"; create the ServiceAccount'),
         (QUOTA, "PodRefused", "exceeded quota: few"),
         (SECURITY, "PodRefused", SECURITY),
     ],

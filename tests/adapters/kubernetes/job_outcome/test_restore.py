@@ -194,7 +194,7 @@ def test_words_for_a_restore_name_no_field_of_backups(reason: str) -> None:
     told = RunExplanation(reason=reason, summary="start restore-a: it failed").message_of_restore
     assert told.startswith("start restore-a: it failed; ")
     assert "spec.backup" not in told
-    assert "tried again" not in told
+    assert "is retried" not in told
 
 
 def test_a_pod_that_cannot_start_is_ended_with_words_for_a_restore() -> None:

@@ -57,6 +57,8 @@ def test_what_is_no_snapshot(
     assert (answer.code, answer.out) == (code, "")
     assert answer.complaint.startswith(f"bao-backup: {reason}: {doing} some.snap: ")
     assert why in answer.complaint
-    hint = "unpack it" if code == 1 else "it is no snapshot" if "another" in kind else "use a complete file"
+    hint = (
+        "unpack it" if code == 1 else "this is not a snapshot" if "another" in kind else "get a complete one"
+    )
     assert hint in answer.complaint
     assert "the store" not in answer.complaint

@@ -49,7 +49,7 @@ def test_the_refusal_prints_the_restore_of_the_fuller_backup(site, full, picked)
     newest = back_up(site)
     refused = site.command("restore", "--latest", "--yes", *picked)
     assert (refused.code, site.cluster.submissions) == (6, 0)
-    assert f"{newest} is of a new cluster, and lacks " in refused.complaint
+    assert f"{newest} is from a new cluster, and lacks " in refused.complaint
     again = printed(refused.complaint)
     assert (full in again, site.command(*again, config=None).code, "s7" in site.data) == (True, 0, True)
 

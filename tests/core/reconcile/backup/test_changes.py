@@ -125,7 +125,7 @@ def test_after_a_clock_that_was_ahead_the_slots_come_again() -> None:
     assert success is not None
     assert (success.time, world.status.last_backup_time) == (now, now)
     assert world.told("ClockWasAhead") == [
-        "the clock was ahead when the status was written: its times are corrected"
+        "the clock was ahead when the status was written: its times have been corrected"
     ]
     assert len(world.started) == 2
     assert world.status.consecutive_failures == failures

@@ -46,7 +46,7 @@ def test_the_last_valid_document_stays_in_force() -> None:
     world.until(at("02:00"))
     assert world.names[-1] == "backup-prod-20261122-020000"
     (told,) = world.told("InvalidDocument")
-    assert told.endswith("; the last valid one stays in force")
+    assert told.endswith("; the last valid version remains in effect")
     world.finish()
     world.edit(schedule="30 * * * *")
     world.until(at("02:30"))

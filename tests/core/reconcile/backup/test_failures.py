@@ -29,9 +29,7 @@ def test_a_failure_is_told_from_the_result() -> None:
     ready = status.condition("BackupReady")
     assert ready is not None
     assert (ready.status, ready.reason) == ("False", "StorageDenied")
-    assert world.told("BackupFailed") == [
-        "StorageDenied: it failed: StorageDenied; tried again at 02:02:55 UTC"
-    ]
+    assert world.told("BackupFailed") == ["StorageDenied: it failed: StorageDenied; retrying at 02:02:55 UTC"]
 
 
 def test_a_run_that_ends_without_a_result_is_a_failure_of_its_own() -> None:
@@ -160,7 +158,7 @@ def test_a_failure_that_was_long_ago_is_tried_again_at_once() -> None:
     world.now = at("07:00")
     world.settle()
     assert world.names[1:] == ["backup-prod-20261122-020000-r2"]
-    assert world.told("BackupFailed")[0].endswith("; tried again at 07:00:00 UTC")
+    assert world.told("BackupFailed")[0].endswith("; retrying at 07:00:00 UTC")
 
 
 def test_a_failure_is_looked_at_only_after_the_deadline_of_its_slot() -> None:
@@ -196,7 +194,7 @@ def test_a_run_that_is_nowhere_when_its_slot_is_over_is_a_failure() -> None:
     assert world.names == ["backup-prod-20261122-030000"]
     assert world.status.consecutive_failures == 2
     assert world.told("BackupFailed") == [
-        "RunLost: the run backup-prod-20261122-010000 does not exist, and its slot is over"
+        "RunLost: the run backup-prod-20261122-010000 does not exist, and its slot has expired"
     ]
 
 

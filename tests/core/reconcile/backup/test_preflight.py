@@ -115,8 +115,8 @@ def test_messages_name_what_is_in_the_way() -> None:
         "InvalidDocument": "spec.backup.schedule: expected it",
         "ClusterNotRunning": "status.phase is BackingUp, not Running",
         "OperationLocked": "openbaocluster/upgrade holds the operation lock for Upgrade",
-        "BackupRunning": "the run backup-prod-x is not finished",
-        "AnotherManager": "another manager's backup backup-prod-y is not finished",
+        "BackupRunning": "the run backup-prod-x is still in progress",
+        "AnotherManager": "another manager's backup backup-prod-y is still in progress",
         "Sealed": "every node is sealed",
     }
     for reason, expected in words.items():
@@ -152,7 +152,10 @@ def test_a_restores_run_blocks_without_its_document() -> None:
     run = Run(name="restore-gone", state=RunState.UNFINISHED)
     blocked = preflight(observed(restores=(), restore_runs=(run,)), Trigger.SCHEDULED)
     assert blocked is not None
-    assert (blocked.reason, blocked.message) == ("RestoreInProgress", "the run restore-gone is not finished")
+    assert (blocked.reason, blocked.message) == (
+        "RestoreInProgress",
+        "the run restore-gone is still in progress",
+    )
     over = replace(run, state=RunState.FINISHED)
     assert preflight(observed(restores=(), restore_runs=(over,)), Trigger.SCHEDULED) is None
 

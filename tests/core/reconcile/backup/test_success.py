@@ -38,7 +38,7 @@ def test_a_slot_starts_a_run_named_after_it() -> None:
     name = parse_key(run.key, "default/prod")
     assert name is not None
     assert name.taken == at("02:00")
-    assert world.told("BackupStarted") == [f"{run.name}, into {run.key}"]
+    assert world.told("BackupStarted") == [f"{run.name}, writing to {run.key}"]
 
 
 def test_while_a_run_is_under_way_the_lock_is_ours() -> None:
@@ -299,7 +299,7 @@ def test_something_else_deletes_the_backups() -> None:
         assert condition is not None
         assert condition.reason == ("BackupsMissing" if hour == 2 else "RetentionApplied")
     (event,) = world.told("BackupsMissing")
-    assert event.startswith(f"{world.started[0].key} is gone")
+    assert event.startswith(f"{world.started[0].key} and all other earlier backups are gone")
 
 
 @pytest.mark.parametrize("unfit", [{"size": 8 * 2**30 + 1}, {"cluster_id": ""}, {"server_version": "v" * 65}])

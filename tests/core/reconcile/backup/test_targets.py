@@ -96,7 +96,7 @@ def test_all_targets_fail():
     finish(world, "StorageFull")
     status = world.status
     assert (status.consecutive_failures, status.last_failure_reason) == (1, "StorageUnreachable")
-    assert "near failed, too: StorageFull" in status.last_failure_message
+    assert "near also failed: StorageFull" in status.last_failure_message
     world.until(status.attempt.retry_at)
     assert [run.target for run in world.started] == ["", "near", ""]
 

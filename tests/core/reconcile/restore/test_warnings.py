@@ -30,7 +30,7 @@ def test_each_warning_reaches_status_events_and_receivers(reason):
     assert "the condition RunWarning" in status.message
     assert world.told().count("RunWarning") == 3
     *_, told = findings_of_restore("default", "back", status)
-    assert told.message == f"the restore back warns: {lacks}; use spec.force: true"
+    assert told.message == f"the restore back warned: {lacks}; use spec.force: true"
 
 
 def test_without_warnings_nothing_is_told():

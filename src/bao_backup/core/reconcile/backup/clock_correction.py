@@ -28,7 +28,7 @@ def correct_clock(current: Round) -> None:
         _count_slots_again(current, handled)
     corrected = _without_future(current.status, current.now)
     if corrected != current.status or corrected.schedule != current.observed.status.schedule:
-        message = "the clock was ahead when the status was written: its times are corrected"
+        message = "the clock was ahead when the status was written: its times have been corrected"
         current.report("ClockWasAhead", message, warning=True)
     current.status = corrected
 

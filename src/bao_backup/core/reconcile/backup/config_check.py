@@ -26,7 +26,7 @@ CONDITION = "ConfigurationProven"
 LOST_AFTER = timedelta(minutes=5)
 #: With one of these exit codes the check itself failed: it proves nothing about the configuration.
 _INCONCLUSIVE = (InterruptedRunError.exit_code, InternalError.exit_code)
-_RUNNING = Blocked(reason="CheckRunning", message="a check is under way")
+_RUNNING = Blocked(reason="CheckRunning", message="a check is in progress")
 
 
 def settle_check(current: Round) -> None:
@@ -91,13 +91,13 @@ def _follow(current: Round, check: CheckAttempt, document: OpenBaoCluster) -> No
             return
     current.change(check=replace(check, settled=True))
     if run is None:
-        message = f"the check {check.name} is lost; change the document to start another one"
+        message = f"the check {check.name} was lost; change the document to start another one"
         current.set_condition(CONDITION, "Unknown", "RunLost", message)
     elif run.result is None:
-        message = f"another manager has a run of the name {run.name}"
+        message = f"another manager has a run named {run.name}"
         current.set_condition(CONDITION, "Unknown", "AnotherManager", message)
     elif check.target:
-        which = "every target is checked; the last" if run.result.succeeded else "the target"
+        which = "all targets were checked, most recently" if run.result.succeeded else "the target"
         _record(current, replace(run.result, message=f"{which} {check.target}: {run.result.message}"))
     else:
         _record(current, run.result)

@@ -125,7 +125,7 @@ def _try_to_start(current: Round, due: DueRun) -> datetime | None:
     """Start the run, or write down why it waits; returns when to try again."""
     blocked, attempt = preflight(current.observed, due.trigger), current.status.attempt
     if attempt is not None and attempt.under_way:
-        blocked = Blocked(reason="BackupRunning", message=f"the run {attempt.name} is not finished")
+        blocked = Blocked(reason="BackupRunning", message=f"the run {attempt.name} is still in progress")
     if blocked is None and current.observed.gate is Gate.SILENT and due.request == current.observed.trigger:
         return current.now + AFTER_SILENCE  # its next heartbeat starts the run
     if blocked is None:
@@ -172,7 +172,7 @@ def _start(current: Round, due: DueRun) -> None:
     if due.trigger is Trigger.SCHEDULED:
         mark_handled(current, due.slot)
     current.act(attempt)
-    current.report("BackupStarted", f"{attempt.name}, into {attempt.key}")
+    current.report("BackupStarted", f"{attempt.name}, writing to {attempt.key}")
 
 
 # --- requests, restores, the lock --------------------------------------------------------------
@@ -209,13 +209,13 @@ def _end_withdrawn_wait(current: Round) -> None:
     if attempt is not None and (attempt.slot, attempt.trigger) == (waiting.slot, waiting.trigger):
         return  # it was accepted, and its run waits to be created
     current.change(waiting=None)
-    current.report("BackupRequestEnded", "nobody waits for the backup before an upgrade any more")
+    current.report("BackupRequestEnded", "the pre-upgrade backup is no longer requested")
     if ready is None or ready.reason != waiting.reason or current.document is None:
         return
     if status.consecutive_failures:
         current.set_condition("BackupReady", "False", status.last_failure_reason, status.last_failure_message)
     else:
-        current.set_condition("BackupReady", "Unknown", "Valid", "a request ended; there was no backup since")
+        current.set_condition("BackupReady", "Unknown", "Valid", "a request was withdrawn; no backup since")
 
 
 def _refuse_requests(current: Round) -> None:

@@ -15,7 +15,7 @@ SERVER_VERIFIED = "ServerVerified"
 def report_document(current: Round) -> None:
     """Set the condition, with one event for each new problem or field without effect.
 
-    While a changed document is not valid, the last valid one stays in force.
+    While a changed document is not valid, the last valid version remains in effect.
     """
     old = current.status.condition(CONDITION)
     valid, reason, message = _judge(current.observed)
@@ -32,25 +32,25 @@ def report_valid_again(current: Round) -> None:
     ready, before = current.status.condition("BackupReady"), current.observed.status.condition(CONDITION)
     if ready is None or ready.reason != "InvalidDocument" or before is None or before.status == "True":
         return
-    message = "the document is valid again; there was no backup since"
+    message = "the document is valid again; no backup has run since"
     current.set_condition("BackupReady", "Unknown", "Valid", message)
 
 
 def _judge(observed: Observed) -> tuple[bool, str, str]:
     """Whether the document is valid, with reason and message."""
     if observed.problems:
-        kept = "; the last valid one stays in force" if observed.document is not None else ""
+        kept = "; the last valid version remains in effect" if observed.document is not None else ""
         return False, "InvalidDocument", describe_problems(observed.problems) + kept
     ignored = (*observed.document.ignored, *observed.not_allowed) if observed.document is not None else ()
     if observed.document is not None and observed.document.warnings:
-        also = f"; without effect here: {', '.join(ignored)}" if ignored else ""
+        also = f"; ignored by this manager: {', '.join(ignored)}" if ignored else ""
         return (
             True,
             "ProbableMistake",
             f"the document is valid, but {describe_problems(observed.document.warnings)}{also}",
         )
     if ignored:
-        return True, "FieldIgnored", f"the document is valid; without effect here: {', '.join(ignored)}"
+        return True, "FieldIgnored", f"the document is valid; ignored by this manager: {', '.join(ignored)}"
     return True, "Valid", "the document is valid"
 
 

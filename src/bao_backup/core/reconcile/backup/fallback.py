@@ -24,7 +24,7 @@ def fall_back(current: Round, attempt: Attempt, result: Result | None) -> bool:
     later = order[order.index(attempt.target) + 1 :] if attempt.target in order else ()
     if not later:
         return False
-    reason, message = (result.reason, result.message) if result else ("NoResult", "it left no result")
+    reason, message = (result.reason, result.message) if result else ("NoResult", "the run left no result")
     first = attempt.primary or EarlierFailure(reason=reason, message=message[:_LONGEST_MESSAGE])
     number = first_free_number(current, attempt.slot, attempt.number + 1)
     begun = new_attempt(current, attempt.slot, attempt.trigger, number, later[0])
@@ -32,7 +32,7 @@ def fall_back(current: Round, attempt: Attempt, result: Result | None) -> bool:
     current.change(attempt=begun, last_attempt_time=current.now)
     current.report("BackupFallsBack", f"{reason}: {message}; trying the target {later[0]}", warning=True)
     current.act(begun)
-    current.report("BackupStarted", f"{begun.name}, into {begun.key}")
+    current.report("BackupStarted", f"{begun.name}, writing to {begun.key}")
     return True
 
 
@@ -40,7 +40,7 @@ def with_primary_failure(attempt: Attempt, result: Result | None) -> Result | No
     """The failure of a whole slot. After a fallback, it leads with that of the primary target."""
     if attempt.primary is None or result is None:
         return result
-    too = f"the target {attempt.target} failed, too: {result.reason}: {result.message}"
+    too = f"the target {attempt.target} also failed: {result.reason}: {result.message}"
     return replace(result, reason=attempt.primary.reason, message=f"{attempt.primary.message}; {too}")
 
 
@@ -61,5 +61,9 @@ def record_target(current: Round, attempt: Attempt, result: Result) -> None:
     elif status.condition(PRIMARY_WORKS) is not None:
         current.change(last_primary_backup=None)
         current.set_condition(
-            PRIMARY_WORKS, "True", "BackupSucceeded", "it took the last backup", since=result.finished
+            PRIMARY_WORKS,
+            "True",
+            "BackupSucceeded",
+            "the primary target has the last backup",
+            since=result.finished,
         )

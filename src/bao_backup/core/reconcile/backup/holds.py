@@ -55,7 +55,9 @@ def _messages(result: Result) -> dict[str, str]:
     """The message of each condition. Empty if it does not hold."""
     loss = result.loss_in_words
     return {
-        INVENTORY_DROPPED: f"{loss}; retention drops no older backup; {advice_on_loss(loss)}" if loss else "",
+        INVENTORY_DROPPED: f"{loss}; retention keeps all older backups; {advice_on_loss(loss)}"
+        if loss
+        else "",
         CLUSTER_FORKED: f"{result.forked}; retention is on hold" if result.forked else "",
     }
 

@@ -126,6 +126,6 @@ def _set_suspended(current: Round, *, stopped: bool) -> None:
     if stopped:
         paused = current.document is not None and current.document.spec.paused
         reason = "Paused" if paused else "Suspended"
-        current.set_condition("Suspended", "True", reason, "no slot counts until it is resumed")
+        current.set_condition("Suspended", "True", reason, "scheduled backups are skipped until resumed")
     else:
-        current.set_condition("Suspended", "False", "Scheduled", "the schedule is followed")
+        current.set_condition("Suspended", "False", "Scheduled", "the schedule is active")

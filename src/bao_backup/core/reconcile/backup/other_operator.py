@@ -17,7 +17,7 @@ def restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
     key = annotation_key(document.metadata.annotations, RESTORE_HOLD) if document else ""
     if not key:
         return None
-    message = f"the annotation {key} is set: a restore waits for an administrator to release the cluster"
+    message = f"the annotation {key} is set: an administrator must release the cluster after a restore"
     return Blocked(reason="RestoreHold", message=message)
 
 

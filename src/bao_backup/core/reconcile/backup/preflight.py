@@ -21,7 +21,7 @@ ROUTINE = frozenset(
 #: Reasons to wait that are findings about the document.
 _OF_THE_DOCUMENT = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
 #: The server is probed only when everything else allows a run.
-HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server was not probed yet")
+HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server has not been probed yet")
 
 
 def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
@@ -84,11 +84,12 @@ def _healthy(observed: Observed) -> Blocked | None:
 def _stable(observed: Observed) -> Blocked | None:
     if observed.restore:
         return Blocked(
-            reason="RestoreInProgress", message=f"the OpenBaoRestore {observed.restore} is not finished"
+            reason="RestoreInProgress", message=f"the OpenBaoRestore {observed.restore} is still in progress"
         )
     if observed.unfinished_restore_run:
         return Blocked(
-            reason="RestoreInProgress", message=f"the run {observed.unfinished_restore_run} is not finished"
+            reason="RestoreInProgress",
+            message=f"the run {observed.unfinished_restore_run} is still in progress",
         )
     lock = observed.lock
     if lock is not None and lock.holder != LOCK_HOLDER:
@@ -103,19 +104,20 @@ def _exclusive(observed: Observed) -> Blocked | None:
         if run.state is RunState.UNFINISHED:
             if not run.ours:
                 return Blocked(
-                    reason="AnotherManager", message=f"another manager's backup {run.name} is not finished"
+                    reason="AnotherManager",
+                    message=f"another manager's backup {run.name} is still in progress",
                 )
-            return Blocked(reason="BackupRunning", message=f"the run {run.name} is not finished")
+            return Blocked(reason="BackupRunning", message=f"the run {run.name} is still in progress")
     if observed.terminating:
         return Blocked(
             reason="NamespaceTerminating", message=f"the namespace {observed.namespace} is being deleted"
         )
     if observed.stopping:
         return Blocked(
-            reason="ManagerStopping", message="the manager is about to end, and starts no more runs"
+            reason="ManagerStopping", message="the manager is shutting down, and starts no new runs"
         )
     if not observed.room:
-        return Blocked(reason=TOO_MANY_RUNS, message="the manager's limit on runs at once is reached")
+        return Blocked(reason=TOO_MANY_RUNS, message="the manager's limit on concurrent runs is reached")
     return None
 
 

@@ -43,7 +43,7 @@ def _follow(current: Round, attempt: Attempt) -> None:
     if run is None:
         _start_again(current, attempt)
     elif not run.ours:
-        _fail(current, attempt, "AnotherManager", f"another manager has a run of the name {run.name}")
+        _fail(current, attempt, "AnotherManager", f"another manager has a run named {run.name}")
     elif run.state is RunState.FINISHED:
         if run.result is not None and run.result.succeeded:
             record_target(current, attempt, run.result)
@@ -65,7 +65,7 @@ def _start_again(current: Round, attempt: Attempt) -> None:
         current.change(attempt=replace(attempt, settled=True))
         return
     if attempt.target and attempt.target not in document.spec.backup.fallback_names:
-        _record_not_started(current, attempt, "RunLost", f"{attempt.target} is no fallback target any more")
+        _record_not_started(current, attempt, "RunLost", f"{attempt.target} is no longer a fallback target")
         return
     if blocked := _blocked_since(current.observed, attempt):
         _record_not_started(current, attempt, *blocked)
@@ -82,7 +82,7 @@ def _start_again(current: Round, attempt: Attempt) -> None:
         message = f"the run {attempt.name} could not be started: {error.message}"
         _fail(current, attempt, error.reason, message)
     else:
-        message = f"the run {attempt.name} does not exist, and its slot is over"
+        message = f"the run {attempt.name} does not exist, and its slot has expired"
         _fail(current, attempt, "RunLost", message)
 
 

@@ -72,9 +72,7 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
             target=attempt.target,
         ),
     )
-    message = f"{result.key} is stored and proven" + (
-        f" in the target {attempt.target}" if attempt.target else ""
-    )
+    message = f"{result.key} is stored" + (f" in the target {attempt.target}" if attempt.target else "")
     current.set_condition("BackupReady", "True", "BackupSucceeded", message, since=result.finished)
     size, took = size_in_words(result.size), duration_in_words(result.finished - result.started)
     current.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {took}", *result.warnings)))
@@ -137,8 +135,8 @@ def _record_move(current: Round, result: Result, before: SuccessfulBackup | None
     if folder and (other_store or folder != result.key.rpartition("/")[0]):
         some = count_in_words(count, "backup") if count else "the backups"
         message = (
-            f"the target was changed, and no run prunes or checks {some} in "
-            f"{location or 'the former target'}/{folder} any more: they stay readable with --target; "
+            f"the target was changed, so runs no longer prune or check {some} in "
+            f"{location or 'the former target'}/{folder}: you can still read them with --target; "
             "move them with bao-backup copy, or delete them with bao-backup prune --target"
         )
         current.report("BackupsLeftBehind", message, warning=True)
@@ -164,11 +162,11 @@ def _latest_snapshot(result: Result) -> LatestSnapshot | None:
 
 #: State of the keys -> status and reason of the condition, and what it means.
 _KEYS = {
-    KeysState.COVERED: ("True", "KeysCovered", "the keys that opened {key} open the newest backup, too"),
+    KeysState.COVERED: ("True", "KeysCovered", "the keys that opened {key} also open the newest backup"),
     KeysState.REKEYED: (
         "False",
         "KeysChanged",
-        "the unseal keys were changed since {key} was opened: with the new ones, run bao-backup prove latest",
+        "the unseal keys changed after {key} was opened: with the new keys, run bao-backup prove latest",
     ),
     KeysState.UNREADABLE: (
         "False",
@@ -194,8 +192,8 @@ def _record_retention(current: Round, result: Result, before: SuccessfulBackup |
         return
     if before is not None and _is_alone(result, retention, before):
         message = (
-            f"{before.key} is gone, and so is every other backup but the new one: unless the target was "
-            "changed, something else deletes them, such as a lifecycle rule of the bucket"
+            f"{before.key} and all other earlier backups are gone: unless the target was "
+            "changed, something else is deleting them, such as a bucket lifecycle rule"
         )
         current.set_condition("RetentionEnforced", "False", "BackupsMissing", message, since=result.finished)
         if not any(entry.lost_at and not entry.target for entry in current.status.holdings):
@@ -239,7 +237,7 @@ def record_failed_run(current: Round, attempt: Attempt, run: Run, give_up_at: da
     )
     failed = PastSlot(attempt.slot, SlotState.FAILED)
     record_failure(current, failed, reason, message, slots=not attempt.counted, since=ended)
-    outlook = f"; tried again at {retry_at:%H:%M:%S} UTC" if again else ""
+    outlook = f"; retrying at {retry_at:%H:%M:%S} UTC" if again else ""
     current.report("BackupFailed", f"{reason}: {message}{outlook}", warning=True)
 
 

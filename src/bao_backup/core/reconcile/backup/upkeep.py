@@ -226,11 +226,11 @@ def _result_of(run: Run | None, active: ActiveUpkeep, now: datetime) -> Result:
     if run is not None and run.result is not None:
         return run.result
     reason = "RunLost" if run is None else "AnotherManager"
-    why = "does not exist any more" if run is None else "is another manager's"
+    why = "no longer exists" if run is None else "belongs to another manager"
     return Result(
         outcome=Outcome.FAILED,
         reason=reason,
-        message=f"the run {active.name} {why}; the next one comes by the schedule",
+        message=f"the run {active.name} {why}; the next one starts on schedule",
         exit_code=InterruptedRunError.exit_code,
         started=active.started_at,
         finished=now,

@@ -65,9 +65,7 @@ def accept_everywhere(
     named = [entry for entry in marked if plain_key(entry.backup.key) == plain_key(key)]
     if not named:
         hint = f"marked: {', '.join(names_of(marked))}" if marked else "no backup is marked"
-        raise ConfigurationError(
-            f"accept {key}", "it is not marked: it has neither shrunk nor forked", hint=hint
-        )
+        raise ConfigurationError(f"accept {key}", "the backup is not marked as shrunk or forked", hint=hint)
     events = [found for entry in named for found in breaks_of(entry.store, entry.backup)]
     done = Accepted([], [], [])
     for entry in (*named, *(entry for entry in marked if entry not in named)):
@@ -94,7 +92,7 @@ def accept_everywhere(
             done.left.append(entry)
             done.warnings.append(
                 f"{entry.name} is still marked in the target {entry.target}: {error.why}; "
-                "run accept again with credentials that may delete the mark there"
+                "run accept again with credentials that can delete the mark there"
             )
         else:
             done.ended.append(entry)

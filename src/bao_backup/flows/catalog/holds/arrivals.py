@@ -69,7 +69,7 @@ class Arrivals:
                 self._store, receipt, self._backups, self._percent, self._trusted
             )
         except ObjectArchivedError as error:  # retention keeps a backup whose receipt it cannot read
-            self._reporter.report(f"{receipt.key} was not compared with the backup before it: {error.why}")
+            self._reporter.report(f"{receipt.key} was not compared with the previous backup: {error.why}")
             return []
         return self._unexplained(receipt.key, found.marks)
 

@@ -19,8 +19,8 @@ from bao_backup.ports import Store
 #: The statements without which a backup would not count, would look better than it is, or would lose its pin.
 _STAYING = {AttestationKind.TAKEN, AttestationKind.DAMAGED, AttestationKind.RELAYED, PINNED, *MARKS}
 _UNREAD = {
-    UnknownFact.NOT_PERMITTED: "these credentials may not read them",
-    UnknownFact.NOT_OFFERED: "it does not tell them",
+    UnknownFact.NOT_PERMITTED: "these credentials lack permission to read them",
+    UnknownFact.NOT_OFFERED: "the store does not report them",
 }
 
 
@@ -50,7 +50,9 @@ def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: dat
             f"the store's lifecycle rules are unknown: {unread}. If one expires backups, the pin does not "
             f"stop it{failure}; in that case: {SPARE_PINS}"
         )
-    return f"no lifecycle rule deletes the backup now, but one that is added may{failure}" if failure else ""
+    return (
+        f"no lifecycle rule deletes the backup now, but a rule added later could{failure}" if failure else ""
+    )
 
 
 def end_exemption(store: Store, target: Target, backup: StoredBackup) -> str:
@@ -61,7 +63,11 @@ def end_exemption(store: Store, target: Target, backup: StoredBackup) -> str:
     try:
         _exempt(store, _objects_of(backup), None)
     except StorageError as error:
-        return f"lifecycle rules still spare the backup: {error.why}" if EXPIRY_TAG in target.tags else ""
+        return (
+            f"the backup is still exempt from lifecycle rules: {error.why}"
+            if EXPIRY_TAG in target.tags
+            else ""
+        )
     return ""
 
 

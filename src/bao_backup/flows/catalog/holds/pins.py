@@ -29,8 +29,10 @@ def pin_backup(store: Store, backup: StoredBackup, end: datetime, about: bytes) 
         store.head(receipt_key(backup.key))
     except ObjectNotFoundError:
         _delete_if_orphaned(store, backup.key, name)
-        hint = "bao-backup list shows whether it still exists; if it does, pin it again"
-        raise ObjectNotFoundError(f"pin {backup.key}", "retention is deleting it", hint=hint) from None
+        hint = "bao-backup list shows whether the backup still exists; if it does, pin it again"
+        raise ObjectNotFoundError(
+            f"pin {backup.key}", "retention is deleting the backup", hint=hint
+        ) from None
 
 
 def _delete_if_orphaned(store: Store, key: str, pin: str) -> None:

@@ -55,11 +55,11 @@ def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[H
         with suppress(ObjectNotFoundError):
             yield _damage(store, newest)
     for key in backup.unknown:
-        reason = f"this version does not know {key.rpartition('/')[2]}"
+        reason = f"this release does not recognise {key.rpartition('/')[2]}"
         yield Hold(kind=HoldKind.UNKNOWN, backup=backup.key, reason=reason)
     if backup.kind in KINDS_BY_NAME:
         yield Hold(
-            kind=HoldKind.CLASS, backup=backup.key, reason=f"retention deletes no {backup.kind} backup"
+            kind=HoldKind.CLASS, backup=backup.key, reason=f"retention never deletes {backup.kind} backups"
         )
 
 
@@ -117,7 +117,9 @@ def describe_loss(store: Readable, backups: Iterable[StoredBackup]) -> str:
             mark = read_break(store, name)
         if not isinstance(mark, ShrunkBackup):
             return loss
-        loss += f" since {mark.previous.rpartition('/')[2]}"
+        more = f", and {len(mark.areas) - 1} more" if mark.areas[1:] else ""
+        what = f" ({mark.areas[0].loss_in_words}{more})" if mark.areas else ""
+        loss += f" since {mark.previous.rpartition('/')[2]}{what}"
         if mark.restore is None:
             return loss
         explained = explained or f"{loss}; {describe_restore(mark.restore)}"
@@ -139,7 +141,7 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
     """
     released = read_statement(store, name, ReleasedBackup).predicate
     if still_there(store, marks_of(name, released)):
-        why = "the hold goes on: what it should end was not deleted"
+        why = "the hold is still active: its marks were not deleted"
         raise VerificationError(f"read {attestation_key(*name)}", why)
     signed_by: tuple[str, ...] = ()
     if trusted:

@@ -79,7 +79,7 @@ def release(
     try:
         _record(store, backup, kind, released, signing_key)
     except (StorageDeniedError, StorageFullError) as error:
-        warning = f"no report will show this, and no copy will repeat it: it was not recorded: {error.why}"
+        warning = f"this change was not recorded, so reports and copies will not reflect it: {error.why}"
     for mark in marks:
         try:
             _delete(store, kind, mark.key)
@@ -188,7 +188,9 @@ def _pass_on(
         return False
     signed = read_statement(source, name, ReleasedBackup, trusted).predicate
     if marks_of(name, signed) != marks:
-        raise UntrustedBackupError(f"read {attestation_key(*name)}", "it changed while it was read")
+        raise UntrustedBackupError(
+            f"read {attestation_key(*name)}", "the attestation changed while it was being read"
+        )
     _copy(source, second, attestation_key(*name), copy)
     for mark in ended:
         second.delete(mark.key)

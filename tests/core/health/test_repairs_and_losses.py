@@ -1,0 +1,52 @@
+"""Remedies and warnings that depend on the cluster's targets, or on other findings."""
+
+from datetime import UTC, datetime
+
+import pytest
+from pyrage import x25519
+from tests.core.reconcile.backup.world import World
+
+from bao_backup.core.health.remedies import remedy_of_damage
+from bao_backup.core.run.outcome import SHRUNK, Outcome, Result
+from bao_backup.core.run.warnings import warnings_to_tell
+
+NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
+ENCRYPTION = {"encryption": {"recipients": [str(x25519.Identity.generate().to_public())]}}
+
+
+@pytest.mark.parametrize(
+    ("name", "others", "expected"),
+    [
+        (NAME, ["far"], "02:00:00Z --identity FILE; if"),
+        (NAME, ["near"], "02:00:00Z; if"),
+        (NAME, ["near", "far"], "02:00:00Z, or the same from far (with --identity FILE); if"),
+        (f"{NAME}.age", ["far"], "02:00:00Z; if"),
+    ],
+)
+def test_a_repair_that_decrypts_names_the_identity(name, others, expected):
+    """Only the target "far" encrypts."""
+    targets = [
+        {"name": "near", "target": {"bucket": "near"}},
+        {"name": "far", "target": {"bucket": "far", **ENCRYPTION}},
+    ]
+    spec = World(secondaryTargets=targets).document.spec.backup
+    assert expected in remedy_of_damage(f"{name} is damaged", "", others, spec)
+
+
+@pytest.mark.parametrize("reports_holds", [True, False])
+def test_a_loss_is_told_once(reports_holds):
+    """As `InventoryDropped`, or else as a warning."""
+    now = datetime(2026, 11, 22, tzinfo=UTC)
+    of_loss = (f"{SHRUNK}a mount lost 37 of 40 entries", f"in s3://far, {NAME} has shrunk; run accept")
+    result = Result(
+        outcome=Outcome.SUCCEEDED,
+        reason="BackupSucceeded",
+        message="",
+        exit_code=0,
+        started=now,
+        finished=now,
+        shrunk=NAME,
+        warnings=(*of_loss, "other"),
+    )
+    expected = ("other",) if reports_holds else result.warnings
+    assert warnings_to_tell(result, reports_holds=reports_holds) == expected
