@@ -27,7 +27,7 @@ def test_a_folder_that_everybody_may_write_to_is_refused(
     """Also with the sticky bit: a new document is enough."""
     assert check_folders(**folders) == ""
     folders[name].chmod(mode)
-    with pytest.raises(ConfigurationError, match=f"use .*{name}: every user") as caught:
+    with pytest.raises(ConfigurationError, match=f"use .*{name}: the path is world-writable") as caught:
         check_folders(**folders)
     assert f"chmod o-w {folders[name]}" in caught.value.hint
 

@@ -118,7 +118,7 @@ def test_what_another_program_encrypted_is_not_called_bad(command, world):
     assert world.files() == {key}
 
 
-@pytest.mark.parametrize("hold", ["pinned", "shrunk", "does not know", "locked"])
+@pytest.mark.parametrize("hold", ["pinned", "shrunk", "does not recognise", "locked"])
 def test_a_held_backup_stays(command, world, bad, hold):
     """However bad it is."""
     newer = world.add(1)
@@ -126,7 +126,7 @@ def test_a_held_backup_stays(command, world, bad, hold):
     name, content = {
         "pinned": (pin_key(bad, LATER), {}),
         "shrunk": (attestation_key(newer, "shrunk", FIRST + DAY), {}),
-        "does not know": (f"{bad}.later.json", {}),
+        "does not recognise": (f"{bad}.later.json", {}),
         "locked": (receipt_key(bad), receipt | {"lockedUntil": "2099-01-01T00:00:00Z"}),
     }[hold]
     (world.target / name).write_text(json.dumps(content))

@@ -191,7 +191,10 @@ def test_a_companion_of_an_unknown_kind_keeps_its_backup(command, second, world,
     """A later version may have written it. Other backups are deleted as before."""
     kept, dropped, _ = (world.add(day) for day in range(3))
     (world.target / f"{kept}.{companion}").write_text("{}")
-    assert f"does not know {kept.rpartition('/')[2]}.{companion}" in command("prune", "--max-count", "1").out
+    assert (
+        f"does not recognise {kept.rpartition('/')[2]}.{companion}"
+        in command("prune", "--max-count", "1").out
+    )
     assert {kept, f"{kept}.{companion}"} <= world.files()
     assert dropped not in world.files()
     assert companion in command("show", kept).out

@@ -112,7 +112,7 @@ def test_download_prints_the_command_that_thaws(world, bucket, command):
     assert "it is being thawed" in command("download", key, "x.snap").complaint
     bucket.thawed = {key: True}
     answer = command("download", key, "x.snap")
-    assert (answer.code, "by its own checksums alone" in answer.err) == (0, True)
+    assert (answer.code, "against its internal checksums only" in answer.err) == (0, True)
 
 
 def test_a_thawed_backup_is_restored_without_its_receipt(world, server, command, bucket):

@@ -515,7 +515,7 @@ def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
     assert "s3:GetObjectRetention" in first["warnings"][0]
     assert "its lock is unknown, so it is kept" in second["retention"]["failed"][0]
     least.allow(least.printed("prune"))
-    assert "it is locked until" in site.run("prune", CLUSTER).err
+    assert "is locked until" in site.run("prune", CLUSTER).err
     assert proven(least) == {first["key"], second["key"]}
 
 
@@ -545,7 +545,7 @@ def test_a_bucket_that_locks_by_default_needs_no_option(openbao, site, locking):
     assert b"lockedUntil" in locking.root.get("no-option", f"{second['key']}.json")
     assert lock_line(least)["state"] != "Warning"
     pruned = site.run("prune", CLUSTER)
-    assert (pruned.code, pruned.err.count("it is locked until")) == (0, 2), pruned.err
+    assert (pruned.code, pruned.err.count("is locked until")) == (0, 2), pruned.err
     assert proven(least) == {first["key"], second["key"], third["key"]}
 
 

@@ -42,18 +42,22 @@ def refuse_if_held(
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
         hint = f"run bao-backup unpin {backup.key.rpartition('/')[2]} first"
-        raise ConfigurationError(doing, "it is pinned", hint=hint)
+        raise ConfigurationError(doing, "the backup is pinned", hint=hint)
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
             name = marked.key.rpartition("/")[2]
-            hint = f"it may hold the missing data; run bao-backup accept {name} first"
-            raise ConfigurationError(doing, f"it is held, because {describe_mark(marked)}", hint=hint)
+            hint = f"the backup may contain the missing data; run bao-backup accept {name} first"
+            raise ConfigurationError(
+                doing, f"the backup is on hold because {describe_mark(marked)}", hint=hint
+            )
     if backup.unknown:
-        why = f"it is held by {backup.unknown[0]}, which this version does not know"
+        why = f"the backup is held by {backup.unknown[0]}, which this release does not recognise"
         raise ConfigurationError(doing, why, hint="use a newer bao-backup")
     until = receipt.locked_until if receipt else None
     if until is not None and until > now:
-        raise ObjectLockedError(doing, f"it is locked until {time_in_words(until)}, as its receipt says")
+        raise ObjectLockedError(
+            doing, f"the backup is locked until {time_in_words(until)}, according to its receipt"
+        )
 
 
 def find_body(store: Store, key: str) -> Stored | None:
@@ -83,7 +87,7 @@ def discard(
     backups = catalogue(store.list(folder), folder)
     backup = next((each for each in backups if each.key == key), None)
     if backup is None or find_body(store, key) != judged:
-        raise ObjectChangedError(doing, "somebody replaced or deleted it since it was checked")
+        raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
     refuse_if_held(backup, backups, receipt, trace.time)
     entry, errors = read_entry(store, backup)
     if errors:
@@ -98,8 +102,8 @@ def discard(
         write_entries(store, [replace(entry, objects=objects)], trace.time, evidence_days)
     except StorageError as error:
         if receipt is not None and not isinstance(error, StorageFullError):
-            why = f"its body is gone, and its receipt stays, because no trace can be written: {error.why}"
-            raise type(error)(doing, why, hint="run it again, with credentials that may write") from error
+            why = f"the snapshot is deleted, but recording that failed, so its receipt remains: {error.why}"
+            raise type(error)(doing, why, hint="retry with credentials that have write permission") from error
         warn(f"reports will not show that it was discarded: {error.why}")
     store.delete(receipt_key(key))
     releases = {attestation_key(*name) for name in named_statements(backup.attestations, RELEASES)}
