@@ -38,7 +38,7 @@ Examples:
 COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
 _RESTORE = (
     "RESTORE FROM is the newest backup that has the row's value, or the last value before it was lost. "
-    "Pass it to bao-backup secrets restore."
+    "Pass it as BACKUP to bao-backup secrets restore"
 )
 
 
