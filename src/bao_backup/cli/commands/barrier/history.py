@@ -14,7 +14,7 @@ from bao_backup.cli.selection.lookup import lookup_of
 from bao_backup.cli.selection.secret import namespace_option
 from bao_backup.cli.selection.snapshot import Opening, opening_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line, printable
 from bao_backup.core.recovery.history import ChangeKind, SecretChange, UnopenedBackup
@@ -141,5 +141,4 @@ def _print_summary(history: History, *, explains: bool) -> None:
 
 def _name(key: str) -> str:
     """The backup's name. A terminal has no room for that, and gets its short id."""
-    name = key.rpartition("/")[2]
-    return plain_key(name).removesuffix(".snap")[-8:] if terminal_width() else name
+    return short_name(key) if terminal_width() else key.rpartition("/")[2]
