@@ -55,7 +55,7 @@ SESSIONS = {
         )
     ),
     "restore": Session(
-        (Command(f"bao-backup restore {TARGET} --latest", answers={"to go on": "default/openbao"}),),
+        (Command(f"bao-backup restore {TARGET} --latest", answers={"to continue": "default/openbao"}),),
         height=32,
     ),
     "empty-server": Session(
@@ -64,7 +64,7 @@ SESSIONS = {
             Command(
                 f"bao-backup restore {TARGET} --latest --init \\\n"
                 "  --to https://new-0.example:8200 --ca-file ca.crt --unseal-keys keys",
-                answers={"to go on": "default/openbao"},
+                answers={"to continue": "default/openbao"},
             ),
             Command("bao login -no-print - < old-token"),
             Command("bao kv get secret/app/db"),

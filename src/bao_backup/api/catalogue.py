@@ -18,7 +18,7 @@ from bao_backup.api.drills import Keys, drill
 from bao_backup.api.files import paths_of
 from bao_backup.api.history import find_changes
 from bao_backup.api.operation import OnProgress, operation
-from bao_backup.api.restores import key_check, restore_cluster
+from bao_backup.api.restores import key_check, plan_cluster_restore, restore_cluster
 from bao_backup.api.secrets import OpenBackup
 from bao_backup.api.server import Server, access_of
 from bao_backup.api.targets import ClusterTargets, OpenPlace, ProgramAdvice
@@ -273,7 +273,24 @@ class Catalogue:
         Raises BaoBackupError. With exit code 9, it is not known whether the server took the snapshot: do not
         send it again, but use `bao-backup restore --find-out`.
         """
-        return self._restore(key, server, confirm, progress, force=force, safety_backup=safety_backup)
+        target, settings, ports = self._restore_request(key, server, force=force, safety_backup=safety_backup)
+        return restore_cluster(target, settings, self._environment, confirm, progress, ports)
+
+    def plan_restore(
+        self,
+        key: str,
+        server: Server,
+        *,
+        force: bool = False,
+        safety_backup: bool = True,
+        progress: OnProgress | None = None,
+    ) -> Proposal:
+        """A dry run of `restore`: do all its checks, change nothing, and return what `confirm` would get.
+
+        Raises BaoBackupError if `restore` would be refused.
+        """
+        target, settings, ports = self._restore_request(key, server, force=force, safety_backup=safety_backup)
+        return plan_cluster_restore(target, settings, self._environment, progress, ports)
 
     def initialize(
         self,
@@ -296,29 +313,29 @@ class Catalogue:
 
         Raises BaoBackupError. Its hint says which state the server is in, and what to do.
         """
-        done = self._restore(
-            key,
-            server,
+        check_keys = key_check(unseal_keys)
+        target, settings, ports = self._restore_request(key, server, initialize=True, check_keys=check_keys)
+        done = restore_cluster(
+            target,
+            settings,
+            self._environment,
             lambda proposal: isinstance(proposal, InitProposal) and confirm(proposal),
             progress,
-            initialize=True,
-            check_keys=key_check(unseal_keys),
+            ports,
         )
         assert isinstance(done, CompletedInit)  # noqa: S101 - the settings ask for it
         return done
 
-    def _restore(
+    def _restore_request(
         self,
         key: str,
         server: Server,
-        confirm: Callable[[Proposal], bool],
-        progress: OnProgress | None,
         *,
         force: bool = False,
         safety_backup: bool = False,
         initialize: bool = False,
         check_keys: CheckKeys | None = None,
-    ) -> CompletedRestore:
+    ) -> tuple[RestoreTarget, Callable[[RunContext], RestoreSettings], RestorePorts]:
         bao = access_of(server)
         target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, by_name=False)
         others = self._targets.other_sources
@@ -340,7 +357,7 @@ class Catalogue:
             )
 
         ports = RestorePorts(store=self._targets.store_at, advice=ProgramAdvice(), check_keys=check_keys)
-        return restore_cluster(target, settings, self._environment, confirm, progress, ports)
+        return target, settings, ports
 
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
         """With several targets the restore does the lookup, so that its proposal has the warnings."""

@@ -17,7 +17,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.keys.for_servers import check_unseal_keys, require_key_files
-from bao_backup.executor.restore import RestorePorts, execute_restore
+from bao_backup.executor.restore import RestorePorts, execute_restore, plan_restore
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
@@ -32,6 +32,25 @@ def key_check(unseal_keys: Path | None) -> CheckKeys | None:
     places = source_of(Keys(unseal_keys=unseal_keys)).unseal_keys
     require_key_files(places)
     return partial(check_unseal_keys, places, LogReporter())
+
+
+def plan_cluster_restore(
+    target: RestoreTarget,
+    find_settings: Callable[[RunContext], RestoreSettings],
+    environment: Mapping[str, str],
+    progress: OnProgress | None,
+    ports: RestorePorts,
+) -> Proposal:
+    """Do the checks of `restore_cluster`. See `Catalogue.plan_restore`."""
+    RestoreLocks(default_state(), target).check()
+    with operation(progress) as context:
+        settings = find_settings(context)
+        context.cancellation.limit(settings.deadline_seconds)
+        ended = plan_restore(settings, context, environment, lambda _proposal, _stop: None, ports)
+        if ended.plan is None:
+            assert ended.error is not None  # noqa: S101 - it has one of the two
+            raise ended.error
+        return ended.plan
 
 
 def restore_cluster(

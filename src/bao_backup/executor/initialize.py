@@ -11,12 +11,13 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.restore.init_outcome import InitStage
-from bao_backup.core.restore.initialization import CompletedInit, InitProposal
+from bao_backup.core.restore.initialization import CompletedInit
+from bao_backup.core.restore.plan import planned
+from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed, initialized
 from bao_backup.executor.sources import naming_unmounted
-from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.initialize import InitFlow
 from bao_backup.flows.run_context import RunContext
 
@@ -37,15 +38,20 @@ def execute_init(
     settings: RestoreSettings,
     flow: InitFlow,
     context: RunContext,
-    agree: Callable[[InitProposal, Cancellation], None],
-    hold: Callable[[], AbstractContextManager[None]],
-) -> tuple[Result, BaoBackupError | None, CompletedInit | None]:
-    """Execute the flow. Returns the result, and either the error or the details of the success."""
+    review: Callable[[Proposal], Proposal],
+    hold: Callable[[], AbstractContextManager[None]] | None,
+) -> tuple[Result, BaoBackupError | None, CompletedInit | None, Proposal | None]:
+    """Execute the flow, or only its checks without `hold`.
+
+    Returns the result, and one of the error, the details of the success, and the plan.
+    """
     stop = context.cancellation
     try:
         with naming_unmounted(settings):
             proposal = stop.wait_for(flow.prove)
-        agree(proposal, stop)
+        plan = review(proposal)
+        if hold is None:
+            return planned(plan, flow.started, context.clock.now()), None, None, plan
         with hold():
             done = stop.wait_for(lambda: flow.carry_out(proposal))
     except BaseException as error:
@@ -64,5 +70,5 @@ def execute_init(
             tries=int(flow.stage is not InitStage.UNTOUCHED),
             warnings=flow.warnings,
         )
-        return result, known, None
-    return initialized(done, in_job=bool(settings.restore)), None, done
+        return result, known, None, None
+    return initialized(done, in_job=bool(settings.restore)), None, done, None

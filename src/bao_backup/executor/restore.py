@@ -18,6 +18,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
+from bao_backup.core.restore.plan import check_accepted, planned
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
@@ -30,6 +31,7 @@ from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.restore.initialize import CheckKeys, InitFlow
+from bao_backup.flows.restore.read_only import read_only
 from bao_backup.flows.restore.run import RestoreFlow
 from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource
@@ -71,11 +73,13 @@ class RestoreOutcome(NamedTuple):
     error: BaoBackupError | None = None
     #: Details of a successful restore.
     restored: CompletedRestore | None = None
+    #: What a successful dry run would do.
+    plan: Proposal | None = None
 
     @property
     def may_be_new(self) -> bool:
         """Whether the server may have the snapshot's data."""
-        return self.error is None or isinstance(
+        return self.restored is not None or isinstance(
             self.error, RestoreSealedError | NodesNotJoinedError | RestoreUnknownError
         )
 
@@ -99,7 +103,7 @@ Agree = Callable[[Proposal, Cancellation], None]
 Hold = Callable[[], AbstractContextManager[None]]
 
 
-def run_restore(
+def run_restore(  # noqa: PLR0913 - all but one are named
     load: Callable[[], RestoreSettings],
     *,
     environment: Mapping[str, str],
@@ -109,8 +113,9 @@ def run_restore(
     hold: Hold = nullcontext,
     ports: RestorePorts | None = None,
     last: bool = False,
+    dry_run: bool = False,
 ) -> RestoreOutcome:
-    """Execute one restore, write its result if wanted, and return its outcome. See `run_framed`."""
+    """Execute or plan one restore, write its result if wanted, and return its outcome. See `run_framed`."""
     ports = ports or RestorePorts()
 
     def fail(error: BaoBackupError, started: datetime, finished: datetime) -> RestoreOutcome:
@@ -118,6 +123,8 @@ def run_restore(
         return RestoreOutcome(result, error).reworded(ports.reword)
 
     def run(settings: RestoreSettings, context: RunContext) -> RestoreOutcome:
+        if dry_run:
+            return plan_restore(settings, context, environment, agree, ports).reworded(ports.reword)
         return execute_restore(settings, context, environment, agree, hold, ports).reworded(ports.reword)
 
     return run_framed(
@@ -142,15 +149,41 @@ def execute_restore(
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
+    return _with_next_backup(settings, context, environment, agree, hold, ports)
+
+
+def plan_restore(
+    settings: RestoreSettings,
+    context: RunContext,
+    environment: Mapping[str, str],
+    show: Agree,
+    ports: RestorePorts,
+) -> RestoreOutcome:
+    """Do every check of `execute_restore`, and stop before the first change. The outcome has the plan."""
+    stores = ports._replace(store=lambda place, variables: read_only(ports.store(place, variables)))
+    return _with_next_backup(settings, context, environment, show, None, stores)
+
+
+def _with_next_backup(
+    settings: RestoreSettings,
+    context: RunContext,
+    environment: Mapping[str, str],
+    agree: Agree,
+    hold: Hold | None,
+    ports: RestorePorts,
+) -> RestoreOutcome:
+    """As `_execute`, with the warning about the cluster's next backup, and the record for it."""
     ports = _opening_once(ports)
     next_backup = NextBackup(settings.own_backups, lambda place: ports.store(place, environment), context)
 
-    def agree_with_forecast(proposal: Proposal, stop: Cancellation) -> None:
-        agree(stop.wait_for(partial(next_backup.with_forecast, proposal), reads_only=True), stop)
+    def review(proposal: Proposal) -> Proposal:
+        stop = context.cancellation
+        complete = stop.wait_for(partial(next_backup.with_forecast, proposal), reads_only=True)
+        agree(complete, stop)
+        return complete
 
-    ended = _execute(
-        settings, context, environment, agree_with_forecast, partial(next_backup.recording, hold), ports
-    )
+    recording = partial(next_backup.recording, hold) if hold else None
+    ended = _execute(settings, context, environment, review, recording, ports)
     return ended.with_warnings(next_backup.warnings)
 
 
@@ -171,10 +204,11 @@ def _execute(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
-    agree: Agree,
-    hold: Hold,
+    review: Callable[[Proposal], Proposal],
+    hold: Hold | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
+    """`review` shows the proposal, and returns it with all warnings. Without `hold`, nothing is changed."""
     started = context.clock.now()
     stop = context.cancellation
     context = context._replace(identities=stop.wait_for(lambda: identities_in(settings.identities)))
@@ -186,7 +220,7 @@ def _execute(
     source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
     if settings.initialize:
         init_flow = _init_flow(located, source, context, ports)
-        outcome = RestoreOutcome(*execute_init(settings, init_flow, context, agree, hold))
+        outcome = RestoreOutcome(*execute_init(settings, init_flow, context, review, hold))
         return outcome._replace(result=located.naming_targets(outcome.result))
     flow = RestoreFlow(
         settings,
@@ -205,7 +239,13 @@ def _execute(
         with flow:
             with naming_unmounted(settings):
                 proposal = stop.wait_for(flow.prove)
-            agree(proposal, stop)
+            plan = review(proposal)
+            if hold is None:
+                check_accepted(plan)
+                flow.release()
+                plan = replace(plan, warnings=tuple(dict.fromkeys((*plan.warnings, *flow.warnings))))
+                result = planned(plan, started, context.clock.now())
+                return RestoreOutcome(located.naming_targets(result), plan=plan)
             with hold():
                 done = _carry_out(settings, flow, proposal, stop)
     except BaseException as error:

@@ -8,7 +8,7 @@ from math import inf
 
 from bao_backup.core.errors.base import DeadlineError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError
-from bao_backup.core.server.no_leader import decide_cause
+from bao_backup.core.server.no_leader import REQUIRED_ACTIONS, decide_cause
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
@@ -45,12 +45,15 @@ def wait_for_leader(
     bao: Bao,
     context: RunContext,
     policy: LeaderRetryPolicy,
-    on_wait: Callable[[LeaderError], None] = lambda _error: None,
+    *,
+    advise: Callable[[LeaderError], str] = lambda error: error.hint,
+    known: Leader | None = None,
 ) -> Leader:
     """Ask the servers until there is a leader. From here on, `bao` waits for rate limits within this run.
 
-    Each new reason to wait is reported once, and passed to `on_wait`. Shortly before the run's deadline, the
-    wait ends with the servers' last answers.
+    Each new reason to wait is reported once. If only a person can end the wait, the hint of `advise` follows
+    at once. Shortly before the run's deadline, the wait ends with the servers' last answers. The leader is
+    reported, unless it is the `known` one and answered at once.
 
     Raises LeaderError after the wait, or at once if waiting does not help.
     """
@@ -72,23 +75,31 @@ def wait_for_leader(
             nap = min(max(policy.pause, waited / 10), LONGEST_PAUSE)
             remaining = cancellation.remaining
             out_of_time = remaining is not None and remaining <= nap
-            allowed, more = policy.leader_wait, ""
-            if isinstance(error, ServerAddressError):
-                allowed = min(allowed, policy.wrong_address_wait)
-            elif error.uninitialized:
-                allowed = min(allowed, policy.uninitialized_wait)
-            elif error.refused and policy.refused_wait < allowed:
-                allowed, more = policy.refused_wait, "; --wait DURATION changes this"
+            allowed, more = _limit(policy, error)
             if not error.transient or waited >= allowed or out_of_time:
                 raise
             if error.why != reported:
                 reporter.report(f"waiting for a leader: {error.why} (up to {allowed:g} s{more})")
                 reported = error.why
-                on_wait(error)
+                if error.refused or error.hint in REQUIRED_ACTIONS:
+                    reporter.report(advise(error))
+                    suggested = error.hint
             try:
                 cancellation.wait(nap)
             except DeadlineError:  # a pause may last longer than it should
                 raise error from None
         else:
-            reporter.report(f"the leader is {leader.address}, version {leader.version or 'unknown'}")
+            if reported or known is None or (known.address, known.ip) != (leader.address, leader.ip):
+                reporter.report(f"the leader is {leader.address}, version {leader.version or 'unknown'}")
             return leader
+
+
+def _limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
+    """The seconds to wait after this error, and a remark on them."""
+    if isinstance(error, ServerAddressError):
+        return min(policy.leader_wait, policy.wrong_address_wait), ""
+    if error.uninitialized:
+        return min(policy.leader_wait, policy.uninitialized_wait), ""
+    if error.refused and policy.refused_wait < policy.leader_wait:
+        return policy.refused_wait, "; --wait DURATION changes this"
+    return policy.leader_wait, ""

@@ -6,13 +6,14 @@ restore drills: backups do not load them.
 """
 
 from bao_backup.ports.bao import Bao, SnapshotStream
-from bao_backup.ports.run import Clock, Reporter
+from bao_backup.ports.run import Clock, Detail, Reporter
 from bao_backup.ports.seal_key import SealKey
 from bao_backup.ports.store import Store
 
 __all__ = [
     "Bao",
     "Clock",
+    "Detail",
     "Reporter",
     "SealKey",
     "SnapshotStream",

@@ -18,6 +18,12 @@ class Clock(Protocol):
         ...
 
 
+class Detail(str):
+    """A message about a routine step. Logs have it; a command may keep it for --verbose."""
+
+    __slots__ = ()
+
+
 class Reporter(Protocol):
     """Receives the progress of a run: a terminal, a log, or nothing."""
 

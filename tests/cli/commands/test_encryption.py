@@ -217,7 +217,7 @@ def test_a_restore_by_url_encrypts_its_safety_backup(command, world, server, ann
     assert answer.code == 0, answer.err
     assert len([each for each in world.files() if each.endswith(".snap.age")]) == 2
     assert [each for each in world.files() if each.endswith(".snap")] == []
-    back = shlex.split(answer.out.splitlines()[-1].removeprefix("the way back: "))
+    back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert command(*back[1:], "--yes", config=None).code == 0
 
 

@@ -63,7 +63,7 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
         assert command("copy", "--into", "offsite").code == 0
         options += ["--target-name", "offsite"]
     said = story.restore(*options, *["--no-safety-backup"] * (how != "key")).err
-    assert said.index(FORECAST) < said.index("The old data is NOT" if how != "key" else "First the old data")
+    assert said.index(FORECAST) < said.index("sending the backup")
 
     result = story.back_up().json
     name = result["key"].rpartition("/")[2]

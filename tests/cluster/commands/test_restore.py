@@ -49,10 +49,9 @@ def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
         answer = restore(site, "--key", KEY, "--force", "--yes", "--deadline", "6h")
     assert answer.code == 0, answer.err
     assert f"overwrites everything in the cluster {site.namespace}/bao" in answer.err
-    assert "by force" in answer.err
-    assert f"the way back: bao-backup restore --kubernetes --cluster {site.namespace}/bao --key {SAFETY}" in (
-        answer.err
-    )
+    assert "accepts a backup from a newer version" in answer.err
+    undo = f"bao-backup restore --kubernetes --cluster {site.namespace}/bao --key {SAFETY}"
+    assert f"To undo this restore, run: {undo}" in answer.err
     (document,) = documents(site)
     assert document["metadata"]["labels"] == {"velero.io/exclude-from-backup": "true"}
     assert document["spec"] | {"overrideOperationLock": False} == {
@@ -66,12 +65,22 @@ def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
     assert len(restore_jobs(site, document["metadata"]["name"])) == 1
 
 
+def test_a_dry_run_creates_nothing(site: Site) -> None:
+    """It needs no --yes, and says what only a Job can check."""
+    add(site)
+    with site.managed():
+        answer = restore(site, "--latest", "--dry-run", "--output", "json")
+    assert (answer.code, documents(site)) == (0, []), answer.err
+    assert "not checked: the backup, the login and the servers" in answer.err
+    assert json.loads(answer.out)["document"]["spec"] == {"cluster": "bao", "source": {"latest": True}}
+
+
 @pytest.mark.parametrize(
     ("fate", "code", "said"),
     [
         (pod_fates.Fails("RestoreRefused", "send: other keys", 4), 4, "RestoreRefused: send: other keys"),
         (pod_fates.SaysNothing(), 9, "it is unknown whether"),
-        (pod_fates.SaysNothing(), 9, "\nfind out: bao-backup restore --find-out --target "),
+        (pod_fates.SaysNothing(), 9, "servers have, run: bao-backup restore --find-out --target "),
     ],
 )
 def test_a_restore_that_fails_has_its_exit_code(
@@ -85,7 +94,7 @@ def test_a_restore_that_fails_has_its_exit_code(
         answer = restore(site, *options)
     assert answer.code == code, answer.err
     assert said in answer.err
-    assert "no way back" in answer.err
+    assert "cannot be undone" in answer.err
     (document,) = documents(site)
     assert json.loads(answer.out)["status"]["phase"] == document["status"]["phase"] == "Failed"
     assert document["spec"]["source"] == {"latest": True, "expectedDigest": f"sha256:{'ab' * 32}"}
@@ -144,7 +153,7 @@ def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=360)
         assert process.returncode == 7, said
-        assert f"it goes on: kubectl -n {site.namespace} get obrestore {name}" in said
+        assert f"To follow it, run: kubectl -n {site.namespace} get obrestore {name}" in said
         assert said.endswith("do not run it again\n")
         site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
         until_phase(site, name, "Completed")

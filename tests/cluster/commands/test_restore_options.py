@@ -22,6 +22,7 @@ pytestmark = pytest.mark.servers
 OPTIONS = {option.opts[0]: option for option in restore_command.params}
 #: These steer the command itself. The other tests give them.
 OF_COMMAND = {"--kubernetes", "--kubeconfig", "--context", "--cluster", "--yes", "--output", "--verbose"}
+OF_COMMAND |= {"--dry-run"}
 CHOICES = ("--key", "--latest", "--before")
 #: The value of each option that has a field, and what the field then holds.
 VALUES = {
@@ -81,10 +82,8 @@ def test_all_other_options_are_refused_with_their_reason(site, tmp_path):
     add(site)
     (tmp_path / "file").touch()
     values = {"DURATION": "1m", "RECIPIENT": str(x25519.Identity.generate().to_public())}
-    reasons = {"--find-out": "asks the server itself", "--former": "is for --find-out alone"}
-    reasons |= {
-        name: f"{name} cannot be given with --kubernetes: {why}" for name, (why, _) in REFUSED.items()
-    }
+    reasons = {"--find-out": "cannot use --kubernetes", "--former": "requires --find-out"}
+    reasons |= {name: f"{name} cannot be used with --kubernetes: {why}" for name, (why, _) in REFUSED.items()}
     for name in OPTIONS.keys() - FIELDS.keys() - OF_COMMAND:
         option = OPTIONS[name]
         is_folder = isinstance(option.type, click.Path) and not option.type.file_okay
@@ -104,7 +103,7 @@ def test_the_way_back_from_a_secondary_target(site):
         answer, first = created_by(
             site, lambda: restore(site, "--latest", *kept, "--expect-version", "2.7.2", "--yes")
         )
-        _, back = created_by(site, lambda: pasted(site, answer.err, "the way back: "))
+        _, back = created_by(site, lambda: pasted(site, answer.err, "To undo this restore, run: "))
     assert "warning: it needs --force\n" in answer.err
     assert first["status"]["safetyBackupTarget"] == "far"
     assert first["status"]["message"].endswith(f"spec.source: {{key: {SAFETY}, targetName: far}}")

@@ -330,9 +330,9 @@ SAFETY: dict[str, tuple[bool, Capabilities, tuple[Node, ...], Safety | None, str
         {SNAPSHOT_PATH: frozenset({"update"})},
         ALIVE,
         Safety.NONE,
-        "there is no way back",
+        "cannot be undone",
     ),
-    "not wanted": (False, READ, ALIVE, Safety.NONE, "there is no way back"),
+    "not wanted": (False, READ, ALIVE, Safety.NONE, "cannot be undone"),
     "sealed": (True, READ, (node(NodeState.SEALED),), Safety.NONE, "https://a:8200 is sealed"),
     "not initialised": (
         True,
@@ -380,7 +380,6 @@ def test_a_node_that_takes_no_part_is_told() -> None:
     [
         ([NodeState.NOT_INITIALISED] * 3, "with --init"),
         ([NodeState.NOT_INITIALISED, NodeState.UNREACHABLE], "with --init"),
-        ([NodeState.SEALED, NodeState.NOT_INITIALISED], "unseal the cluster first"),
         ([NodeState.SEALED, NodeState.STANDBY], "check that the cluster is running"),
         ([NodeState.UNREACHABLE], "check that the cluster is running"),
         ([], "check that the cluster is running"),

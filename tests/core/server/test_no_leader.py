@@ -2,7 +2,18 @@
 
 import pytest
 
-from bao_backup.core.server.no_leader import CANNOT_START, LOST_QUORUM, UNDECIDED, decide_cause, suggest_cause
+from bao_backup.core.server.no_leader import (
+    CANNOT_START,
+    INITIALIZE,
+    LOST_QUORUM,
+    UNDECIDED,
+    UNSEAL,
+    UNSEAL_NODES,
+    decide_cause,
+    required_action,
+    suggest_cause,
+)
+from bao_backup.core.server.nodes import NodeState
 
 DEAD = "https://a:8200"
 
@@ -41,3 +52,19 @@ def test_a_majority_that_names_a_silent_leader_points_at_it():
 def test_the_raft_log_decides(hint, first, now, decided):
     """The indexes are those of real servers: without their audit folder, and without a quorum."""
     assert decide_cause(hint, first, now) == decided
+
+
+@pytest.mark.parametrize(
+    ("states", "action"),
+    [
+        ("SEALED", UNSEAL),
+        ("SEALED SEALED STANDBY", UNSEAL_NODES),
+        ("SEALED UNREACHABLE STANDBY", UNSEAL_NODES),
+        ("SEALED STANDBY STANDBY", None),
+        ("NOT_INITIALISED UNREACHABLE", INITIALIZE),
+        ("STANDBY UNREACHABLE UNREACHABLE", None),
+    ],
+)
+def test_what_only_a_person_can_do(states, action):
+    """An unsealed majority may still elect a leader."""
+    assert required_action([NodeState[name] for name in states.split()]) == action

@@ -79,7 +79,7 @@ def test_one_kind_of_evidence_is_enough(method: str, doubts: int) -> None:
     assert (site.data(), site.cluster.submissions) == ("old", 1)
 
 
-SERVES = f"{NODES[0]} serves restored data now; going on to compare it with the backup"
+SERVES = f"{NODES[0]} serves restored data now; comparing it with the backup"
 
 
 def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
@@ -117,5 +117,5 @@ def test_no_evidence_at_all_leaves_the_outcome_unknown() -> None:
     site.cluster.restored_accepts_login = False
     with pytest.raises(RestoreUnknownError) as caught:
         site.run(bao=site.slow())
-    assert "its records could not be compared: log in to" in caught.value.why
+    assert "its records could not be compared: cannot log in to" in caught.value.why
     assert "no marker was written: the login may not update sys/wrapping/wrap" in caught.value.why

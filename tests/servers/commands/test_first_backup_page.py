@@ -16,7 +16,7 @@ pytestmark = pytest.mark.servers
 PAGE = (ROOT / "docs/start/first-backup.md").read_text(encoding="utf-8")
 #: It is installed already: the tests run it from its sources.
 INSTALL = "1. Install bao-backup"
-ASKED = "to go on (anything else ends it):"
+ASKED = "to continue (anything else cancels):"
 
 
 def port_with_a_free_neighbour() -> int:

@@ -119,7 +119,7 @@ def test_the_old_data_is_back_and_by_the_way_back_the_new(
     assert ended.code == 0, ended.err
     assert desk.data == "old"
     assert f"{desk.key} is restored" in ended.out
-    back = shlex.split(ended.out.splitlines()[-1].removeprefix("the way back: "))
+    back = shlex.split(ended.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert back[:2] == ["bao-backup", "restore"]
     again = site.begin(*back[1:], "--yes").wait(120)
     assert again.code == 0, again.err
@@ -170,7 +170,7 @@ def test_into_a_fresh_cluster_without_any_document(
         assert forced.code == 4, forced.err
         assert "RestoreSealed" in forced.err
         assert "unseal keys of the time of the backup" in forced.err
-        assert "the way back: bao-backup restore --key default/prod/pre-restore-" in forced.err
+        assert "To undo this restore, run: bao-backup restore --key default/prod/pre-restore-" in forced.err
         fresh.unseal_key, fresh.root_token = openbao.unseal_key, openbao.root_token
         fresh.unseal(fresh.nodes[0])
         fresh.wait_for_leader(60)

@@ -47,7 +47,7 @@ def test_another_seal(tmp_path: Path, site: Site, in_folder: FolderPlace, backup
             else "another seal, configure that first"
         )
         assert step in taken.err
-        assert ("waits for the unseal keys" in taken.err) == (not backup)
+        assert ("waiting for the backup's unseal keys" in taken.err) == (not backup)
         start_with(new, seal_of(backup))
         new.unseal_key, new.root_token = old.unseal_key, old.root_token
         new.unseal(new.nodes[0])

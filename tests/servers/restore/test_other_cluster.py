@@ -77,7 +77,7 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
 
         done = console.terminal.paste(f"bao-backup restore {target} --latest --yes", seconds=240)
         assert done.failed == "", done.printed
-        asked = done.printed.partition("First the old data")[0]
+        asked = done.printed.partition("backing up the old data")[0]
         assert "must be gone, or out of reach" in asked
         assert "afterwards restart every node" in asked
         assert "--force" not in asked
@@ -87,7 +87,7 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
         cluster.revive(first)
         cluster.write_secret("since", {"written": "after the restart"})
         everywhere = " ".join(f"--to {address}" for address in cluster.addresses)
-        find_out = re.search(r"^find out: (.*)$", done.printed, re.MULTILINE)[1]
+        find_out = re.search(r"^To check .*?, run: (.*)$", done.printed, re.MULTILINE)[1]
         found = console.terminal.paste(f"{find_out} {everywhere}").printed
         assert re.search(rf"{first.url}\)?: stale: it is behind the leader", found), found
         assert re.findall(r"^next: (node\d):", found, re.MULTILINE)[::2] == [first.name, leader.name], found
@@ -107,7 +107,7 @@ def test_with_unseal_keys_every_node_restarts(tmp_path: Path, server: ServerProg
     three = RaftCluster(tmp_path / "new", server, count=3, raft_multiplier=4)
     with three as cluster, console_of(cluster) as console:
         done = console.terminal.paste(f"bao-backup restore {target} --latest --yes --force", seconds=240)
-        assert "must be gone, or out of reach" in done.printed.partition("First the old data")[0]
+        assert "must be gone, or out of reach" in done.printed.partition("backing up the old data")[0]
         assert "next: restart every server, and unseal it with the unseal keys of the time" in done.printed
         take_over(cluster, console, lost)
         for node in cluster.nodes:

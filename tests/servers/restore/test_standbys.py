@@ -81,18 +81,18 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
 
     restore = f"bao-backup restore {target} --latest {' '.join(f'--to {each}' for each in cluster.addresses)}"
     printed = run(console, f"{restore} --yes 2> asked")
-    asked = run(console, "cat asked").partition("First the old data")[0]
+    asked = run(console, "cat asked").partition("backing up the old data")[0]
     safety = re.search(r"pre-restore-\S+\.snap", printed)[0]
     former = f"bao-backup restore --find-out {target} --latest --former {safety}"
     if openbao:
         assert "need a restart, and must then be unsealed with today's unseal keys" in asked
         first = printed.splitlines()[0]
-        assert first.startswith("restart the standbys")
+        assert first.startswith("next: restart the standbys")
         assert [node for node in cluster.nodes if f"{node.name} ({node.url})" in first] == standbys
         assert [answers_of(node, cluster, app) for node in standbys] == [(200, 404)] * 2
         find_each_difference(cluster, console, former)
         console.follow(printed)
-        found = run(console, re.search(r"^find out: (.*)$", printed, re.MULTILINE)[1])
+        found = run(console, re.search(r"^To check .*?, run: (.*)$", printed, re.MULTILINE)[1])
         assert found.count(": fresh: ") == 3, found
         assert "restart" not in found
         alone = find_out(console, former, cluster.leader())

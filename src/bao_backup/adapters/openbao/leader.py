@@ -21,7 +21,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint, parse_address, plain_http_hint
-from bao_backup.core.server.no_leader import LOST_QUORUM, are_uninitialized, suggest_cause
+from bao_backup.core.server.no_leader import LOST_QUORUM, are_uninitialized, required_action, suggest_cause
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
 _DOING = "find the active node of the cluster"
@@ -135,9 +135,9 @@ def _judge(answers: Sequence[HealthAnswer], endpoints: Sequence[Endpoint]) -> Le
     if answers and all(answer.lasting for answer in answers):
         return ServerAddressError(_DOING, why)
     standbys = [answer for answer in answers if answer.state is NodeState.STANDBY]
-    error = LeaderError(
-        _DOING, why, hint=suggest_cause([each.leader_address for each in standbys], len(answers))
-    )
+    action = required_action([answer.state for answer in answers])
+    cause = suggest_cause([each.leader_address for each in standbys], len(answers))
+    error = LeaderError(_DOING, why, hint=action or cause)
     error.raft_index = max((each.applied_index for each in standbys), default=0)
     error.refused = bool(answers) and all(answer.refused for answer in answers)
     error.uninitialized = are_uninitialized(answer.state for answer in answers)

@@ -105,6 +105,18 @@ class RestoreSealedError(RestoreError):
         "and threshold of before, the server did not apply the snapshot: its log says why"
     )
 
+    def __init__(
+        self, doing: str, why: str, *, hint: str | None = None, details: str = "", outcome: str = ""
+    ) -> None:
+        """`outcome` replaces the headline where the restore has worked, and "cannot" would be wrong."""
+        self._outcome = outcome
+        super().__init__(doing, why, hint=hint, details=details)
+
+    @property
+    def headline(self) -> str:
+        """The outcome, or what failed."""
+        return self._outcome or super().headline
+
 
 class AlreadyInitializedError(RestoreError):
     """A server of the cluster is initialised, so a restore that initialises another could split it."""

@@ -21,9 +21,9 @@ from bao_backup.core.snapshot.contents import Inventory
 #: The command that finds out later; its other options are those of the restore.
 FIND_OUT = "bao-backup restore --find-out"
 _FIND_OUT = RestoreUnknownError.default_hint
-_GONE = (
-    "logins and leases since the time of the backup are gone: log in again, and revoke credentials that"
-    " dynamic secrets engines issued since then at the systems that they open"
+LOGINS_GONE = (
+    "tokens and leases issued since the backup are gone: log in again, and revoke newer dynamic credentials"
+    " in their own systems"
 )
 
 
@@ -56,7 +56,7 @@ def next_steps(
     if old_tls_key and not stale:
         first += (BEFORE_OTHERS_JOIN,)
     count = (f"from the next start on only {keys} open the server: keep them, or rekey now",)
-    return (*first, *unseal, *(count if other_keys else ()), _GONE)
+    return (*first, *unseal, *(count if other_keys else ()), LOGINS_GONE)
 
 
 def doubts(evidence: Evidence) -> tuple[str, ...]:
@@ -94,16 +94,15 @@ def sealed_error(
             " time, and restart it; recovery keys do not replace that key"
         )
         if submitted.accepted:
-            doing = f"the server has the backup, but lacks the key of its seal ({submitted.automatic_seal})"
+            outcome = f"the server has the backup, but lacks the key of its seal ({submitted.automatic_seal})"
             hint = f"{cure}; do not restore again; if it stays sealed, its log says why"
-            return RestoreSealedError(doing, seen, hint=hint)
+            return RestoreSealedError(doing, seen, hint=hint, outcome=outcome)
         hint = f"start every server again; if it stays sealed, {cure}; then {_FIND_OUT}"
         return RestoreUnknownError(doing, f"the server's answer was lost; {seen}", hint=hint)
     if submitted.seals and submitted.accepted:
         # It begins with the good outcome: many people read this on their worst day.
-        return RestoreSealedError(
-            "the server has the backup, and waits for the unseal keys of that time", seen
-        )
+        outcome = "the server has the backup, and is waiting for the backup's unseal keys"
+        return RestoreSealedError(doing, seen, outcome=outcome)
     if submitted.seals:
         why = f"the server's answer was lost; {seen}"
         hint = (

@@ -18,6 +18,7 @@ SNAPSHOT_PATH = "sys/storage/raft/snapshot"
 FORCE_PATH = "sys/storage/raft/snapshot-force"
 #: Wraps a value in a response-wrapping token, which the server keeps in its data.
 MARKER_PATH = "sys/wrapping/wrap"
+NO_SAFETY_BACKUP = "there is no safety backup, so this restore cannot be undone"
 #: Path -> the rights of the login. None if it may not ask for them.
 Capabilities = Mapping[str, frozenset[str]] | None
 
@@ -72,7 +73,7 @@ def decide_safety(
 ) -> SafetyDecision:
     """Decide on the safety backup. Raises SafetyBackupError if the login may not read snapshots."""
     if not wanted:
-        return SafetyDecision(Safety.NONE, ("the old data is not backed up first: there is no way back",))
+        return SafetyDecision(Safety.NONE, (NO_SAFETY_BACKUP,))
     if not any(node.state is NodeState.ACTIVE for node in nodes):
         said = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node answers"
         return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {said}",))
@@ -100,14 +101,11 @@ def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
 
 
 def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
-    """The same error, with a better hint if the nodes are sealed or uninitialised."""
+    """The same error, with a better hint if the nodes are uninitialised."""
     states = {node.state for node in nodes} - {NodeState.UNREACHABLE}
-    if are_uninitialized(states):
-        hint = "the servers are new: restore into them with --init, or initialize: true in an OpenBaoRestore"
-        if any(node.state is NodeState.UNREACHABLE for node in nodes):
-            hint += "; if the unreachable ones still have their data, start those instead"
-    elif states and states <= {NodeState.SEALED, NodeState.NOT_INITIALISED}:
-        hint = "unseal the cluster first: only an active server takes a snapshot"
-    else:
+    if not are_uninitialized(states):
         return error
+    hint = "the servers are new: restore into them with --init, or initialize: true in an OpenBaoRestore"
+    if any(node.state is NodeState.UNREACHABLE for node in nodes):
+        hint += "; if the unreachable ones still have their data, start those instead"
     return type(error)(error.doing, error.why, hint=hint, details=error.details)

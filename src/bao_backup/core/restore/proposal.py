@@ -69,6 +69,16 @@ class Proposal(Value, frozen=True, kw_only=True):
         return bool(self.server_keys) and self.server_keys == self.contents.inventory.key_generation
 
     @property
+    def will_be_refused(self) -> bool:
+        """Whether the server is certain to refuse the backup for its keys."""
+        if self.force or self._same_keys:
+            return False
+        inventory = self.contents.inventory
+        if inventory.seal is not None and inventory.seal.type != self.seal.type:
+            return True
+        return not self.seal.automatic and unseal_keys_differ(inventory, self.seal, self.receipt, self.leader)
+
+    @property
     def nodes_in_words(self) -> str:
         """The number of overwritten nodes: all members, not only those with a given address."""
         asked = len(self.nodes)

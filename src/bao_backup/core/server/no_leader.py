@@ -7,18 +7,33 @@ from collections.abc import Iterable, Sequence
 from bao_backup.core.server.nodes import NodeState
 
 _REVIVE = (
-    'start and unseal the other nodes; if they are gone for good, follow "Most servers are gone" in'
-    " docs/how-to/lost-quorum.md, which needs no restore"
+    "start and unseal the other nodes; if they are gone for good, recover a surviving node with a"
+    " raft/peers.json file, which needs no restore"
 )
-_LOG = "its log says why, such as an audit device or a plugin that fails"
+_LOG = "its log says why, such as a failing audit device or plugin"
 LOST_QUORUM = f"the cluster seems to have lost its quorum: {_REVIVE}"
-CANNOT_START = f"a server wins elections, but seems unable to finish its start: {_LOG}"
-UNDECIDED = f"either a server cannot finish its start: {_LOG}; or the cluster has lost its quorum: {_REVIVE}"
+CANNOT_START = f"a server wins elections, but seems unable to finish starting: {_LOG}"
+UNDECIDED = f"either a server cannot finish starting: {_LOG}; or the cluster has lost its quorum: {_REVIVE}"
+_AUTO_UNSEAL = "with auto-unseal, the server's log says why it stays sealed"
+UNSEAL = f"unseal it with bao operator unseal; {_AUTO_UNSEAL}"
+UNSEAL_NODES = f"unseal the sealed nodes with bao operator unseal; {_AUTO_UNSEAL}"
+INITIALIZE = "check the address; new servers need bao operator init, or a restore with --init"
+#: The hints for a wait that only a person can end.
+REQUIRED_ACTIONS = frozenset({UNSEAL, UNSEAL_NODES, INITIALIZE})
 
 
 def are_uninitialized(states: Iterable[NodeState]) -> bool:
     """Whether some nodes answer, and none of them is initialised."""
     return set(states) - {NodeState.UNREACHABLE} == {NodeState.NOT_INITIALISED}
+
+
+def required_action(states: Sequence[NodeState]) -> str | None:
+    """What a person must do before these nodes can elect a leader. None if waiting may be enough."""
+    if are_uninitialized(states):
+        return INITIALIZE
+    if NodeState.SEALED not in states or 2 * states.count(NodeState.STANDBY) > len(states):
+        return None
+    return UNSEAL if len(states) == 1 else UNSEAL_NODES
 
 
 def suggest_cause(named: Sequence[str], asked: int) -> str | None:
@@ -33,7 +48,7 @@ def suggest_cause(named: Sequence[str], asked: int) -> str | None:
     if 2 * len(named) <= asked:
         return LOST_QUORUM
     if len(named) < asked and named[0] and len(set(named)) == 1:
-        return f"the standbys name {named[0]} as their leader: check that server, and the way to it"
+        return f"the standbys name {named[0]} as their leader: check that server and the network path to it"
     return UNDECIDED
 
 

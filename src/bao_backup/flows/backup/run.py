@@ -43,7 +43,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.digest import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited
 from bao_backup.flows.transfer.writer import SnapshotWriter
-from bao_backup.ports import Bao, Store
+from bao_backup.ports import Bao, Detail, Store
 from bao_backup.ports.bao import CheckedSnapshot
 
 #: Seconds to wait after a refusal by a quota, if the server names no time.
@@ -75,10 +75,11 @@ class BackupFlow:
     """One backup. `take` returns it, or raises a BaoBackupError.
 
     With `log_in`, the login belongs to the caller: the function logs in if necessary, and this flow does not
-    revoke the login. `watch` compares the backup with those before it.
+    revoke the login. With `find_leader`, the caller waits for the leader, too. `watch` compares the backup
+    with those before it.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - all but one are named
         self,
         settings: RunSettings,
         *,
@@ -88,6 +89,7 @@ class BackupFlow:
         retry: RetryPolicy | None = None,
         signing_key: SigningKey | None = None,
         log_in: Callable[[Leader], None] | None = None,
+        find_leader: Callable[[], Leader] | None = None,
         watch: InventoryWatch | None = None,
     ) -> None:
         # The target alone decides on encryption, whoever made the key.
@@ -100,6 +102,7 @@ class BackupFlow:
         self._logged_in = False
         self._login_is_borrowed = log_in is not None
         self._call_login = log_in or bao.login
+        self._call_find_leader = find_leader or self._wait_for_leader
         self._leader_may_be_another = False
         self._stream_started = context.clock.now()
         self._own = BackupObject(settings, store, context, signing_key, watch)
@@ -180,12 +183,15 @@ class BackupFlow:
                 self._context.reporter.report(f"removed {swept} unfinished uploads of killed runs")
 
     def _find_leader(self) -> Leader:
+        leader = self._call_find_leader()
+        self._leader_may_be_another = False
+        return leader
+
+    def _wait_for_leader(self) -> Leader:
         """Wait for a leader, within the retry policy."""
         # After the first attempt, the addresses are right.
         policy = replace(self._retry, refused_wait=inf) if self.attempts else self._retry
-        leader = wait_for_leader(self._bao, self._context, policy)
-        self._leader_may_be_another = False
-        return leader
+        return wait_for_leader(self._bao, self._context, policy)
 
     def _try_once(self, leader: Leader, started: datetime) -> Receipt:
         self._context.cancellation.raise_if_cancelled()
@@ -193,7 +199,8 @@ class BackupFlow:
         stream = self._begin(leader)
         self._stream_started = self._context.clock.now()
         with closing(stream), self._context.cancellation.closing(stream.close):
-            self._context.reporter.report(f"streaming into {self._store.location}/{self._settings.key}")
+            location = f"{self._store.location}/{self._settings.key}"
+            self._context.reporter.report(Detail(f"streaming into {location}"))
             recipients = self._settings.target.recipients
             writer = SnapshotWriter(self._store, recipients, self._context, self._limit())
             stored, contents = writer.write_stream(

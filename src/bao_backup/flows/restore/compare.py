@@ -37,6 +37,7 @@ class StoredSnapshot:
         self._store = store
         self._identities = identities
         self._stored = stored
+        self.size = stored.size
 
     def chunks(self) -> Iterator[bytes]:
         """Its bytes. Raises StorageError, and as `decrypt`."""

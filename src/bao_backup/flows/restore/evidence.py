@@ -20,6 +20,7 @@ from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server
 from bao_backup.flows.restore.neighbours import Neighbours
 from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Detail
 
 #: Samples between two comparisons of records, at first and at most: each comparison reads a whole snapshot.
 FIRST_PAUSE, LONGEST_PAUSE = 3, 60
@@ -31,7 +32,9 @@ COMPARISONS = 3
 LOGIN_ATTEMPTS = 3
 _NOT_ASKED = Evidence(origin=DataOrigin.UNKNOWN, text="has not been asked whose data it holds")
 #: Not "the backup": only the records show which snapshot was applied.
-_SERVES = "serves restored data now; going on to compare it with the backup, to confirm the restore"
+_SERVES = "serves restored data now; comparing it with the backup to confirm the restore"
+#: From this size on, the comparison takes long, and people want to know that the outage is over.
+_LARGE_BACKUP_BYTES = 100 * 1024**2
 _NO_MARKER = f"no marker was written: the login may not update {MARKER_PATH}"
 
 
@@ -94,7 +97,9 @@ class EvidenceGatherer:
         if evidence.origin is DataOrigin.BACKUP and not self._announced:
             self._announced = True
             self._due = 0  # comparisons that failed while it applied the snapshot are no reason to wait
-            self._context.reporter.report(f"{leader.address} {_SERVES}")
+            message = f"{leader.address} {_SERVES}"
+            is_large = self._backup.size >= _LARGE_BACKUP_BYTES
+            self._context.reporter.report(message if is_large else Detail(message))
 
     def gather(self, sample: HealthSample) -> Evidence:
         """The evidence of a settled leader. Asks again only if it may have changed."""
@@ -143,7 +148,7 @@ class EvidenceGatherer:
             if other.origin is DataOrigin.BEFORE:
                 return other
         self._announce(leader, other)
-        self._context.reporter.report(f"comparing the records of {leader.address} with the backup's")
+        self._context.reporter.report(Detail(f"comparing the records of {leader.address} with the backup's"))
         records = compare_with_server(self._server.bao, leader, self._backup, self._before, self._context)
         self._comparisons += 1
         answers = self._submitted.accepted and self._comparisons >= COMPARISONS

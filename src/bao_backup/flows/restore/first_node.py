@@ -80,7 +80,7 @@ class FirstNode:
 
     def restore(self) -> NodeStatus:
         """Send the backup, and wait until it is applied. Then a Shamir seal is closed."""
-        self._context.reporter.report(f"sending {self._proposal.location} to {self._name}")
+        self._context.reporter.report(f"sending the backup to {self._name}")
         self._send()
         with self._cancellable():
             if self._proposal.seal.automatic:

@@ -182,6 +182,7 @@ class InitFlow:
                 raise error
             if error.why != reported:
                 reporter.report(f"waiting for a new server: {error.why} (up to {allowed:g} s)")
+                reporter.report(error.hint)
                 reported = error.why
             cancellation.wait(self._retry.pause)
 

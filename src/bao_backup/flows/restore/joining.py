@@ -15,6 +15,7 @@ from bao_backup.core.server.nodes import NodeState
 from bao_backup.flows.restore.first_node import MAX_POLL_INTERVAL
 from bao_backup.flows.restore.server import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Detail
 from bao_backup.ports.new_servers import NewNode
 
 #: After a step that it has accepted, a node gets this many pauses before the step is repeated.
@@ -94,9 +95,9 @@ class _Joiner:
         is_first = status.state not in self._next_attempt
         if status.state is NodeState.NOT_INITIALISED:
             if is_first:
-                self._context.reporter.report(f"asking {status.name} to join")
+                self._context.reporter.report(f"joining {status.name} to the cluster")
             self._node.join(next(self._leader_addresses))
         elif status.state is NodeState.SEALED and self._keys:
             if is_first:
-                self._context.reporter.report(f"unsealing {status.name}")
+                self._context.reporter.report(Detail(f"unsealing {status.name}"))
             self._node.unseal(self._keys)

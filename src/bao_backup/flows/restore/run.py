@@ -173,6 +173,7 @@ class RestoreFlow:
 
         proposal = self._server.retry(check_server)
         others = self._source.check_clusters(backup, proposal.leader.cluster_id)
+        self._safety.check(proposal)
         proposal = replace(proposal, warnings=(*proposal.warnings, *others))
         self._warn(proposal.warnings)
         stale = None if ends_sealed(proposal) else self._find_stale(proposal, proposal.leader, proposal.nodes)

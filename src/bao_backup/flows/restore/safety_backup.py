@@ -50,6 +50,8 @@ class SafetyBackup:
         self._server = server
         self._context = context
         self._signing_key = signing_key
+        #: The recipients for a target that names none, once `check` has found them.
+        self._recipients: tuple[str, ...] = ()
         self.key = ""
         self.warnings: tuple[str, ...] = ()
 
@@ -82,6 +84,16 @@ class SafetyBackup:
                 return None
         return before
 
+    def check(self, proposal: Proposal) -> None:
+        """Find out whom it is encrypted to. Changes nothing. Raises SafetyBackupError if that is unknown."""
+        place, store = self._settings.safety, self._store
+        if not proposal.safety or place is None or store is None or place.target.recipients:
+            return
+        try:
+            self._recipients = self._recipients_there(store, proposal, place)
+        except StorageError as error:
+            raise SafetyBackupError(_doing(proposal), str(error)) from error
+
     def take(self, proposal: Proposal) -> None:
         """Take it. Raises SafetyBackupError if that fails, InterruptedRunError if the run must end.
 
@@ -91,21 +103,16 @@ class SafetyBackup:
         store, policy = self._store, self._server.retry_policy
         if store is None:
             raise InternalError("take a safety backup", "there is no store for it")
-        self._context.reporter.report(f"backing up the old data to {self.place}")
-        try:
-            settings = self._run_settings(store, proposal, self._context.clock.now())
-        except StorageError as error:
-            raise SafetyBackupError(
-                f"back up what is at {proposal.leader.address} first", str(error)
-            ) from error
+        self._context.reporter.report("backing up the old data")
         flow = BackupFlow(
-            settings,
+            self._run_settings(proposal, self._context.clock.now()),
             bao=self._server.bao,
             store=store,
             context=self._context,
             log_in=self._server.login.ensure,
+            find_leader=self._server.find_leader,
             signing_key=self._signing_key,
-            retry=RetryPolicy(attempts=policy.attempts, pause=policy.pause, leader_wait=policy.leader_wait),
+            retry=RetryPolicy(attempts=policy.attempts, pause=policy.pause),
         )
         try:
             taken = flow.take()
@@ -113,8 +120,7 @@ class SafetyBackup:
         except (InterruptedRunError, InternalError):
             raise
         except BaoBackupError as error:
-            doing = f"back up what is at {proposal.leader.address} first"
-            raise SafetyBackupError(doing, str(error)) from error
+            raise SafetyBackupError(_doing(proposal), str(error)) from error
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
         if taken.found:
@@ -142,7 +148,7 @@ class SafetyBackup:
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"
         raise SafetyBackupError(f"back up the old data to {self.place}", why, hint=hint)
 
-    def _run_settings(self, store: Store, proposal: Proposal, now: datetime) -> RunSettings:
+    def _run_settings(self, proposal: Proposal, now: datetime) -> RunSettings:
         """The safety backup as a run of its own."""
         settings = self._settings
         # Each restore by command is a new one, even within the same second.
@@ -156,7 +162,7 @@ class SafetyBackup:
             raise InternalError("take a safety backup", "it has no location")
         target = settings.safety.target
         if not target.recipients:
-            target = target.encrypting_to(self._recipients_there(store, proposal, settings.safety))
+            target = target.encrypting_to(self._recipients)
         return RunSettings(
             namespace=settings.namespace,
             name=settings.name,
@@ -166,3 +172,7 @@ class SafetyBackup:
             key=backup_key(settings.safety.prefix, taken, digits, PRE_RESTORE_KIND),
             trigger=Trigger.PRE_RESTORE,
         )
+
+
+def _doing(proposal: Proposal) -> str:
+    return f"take a safety backup of {proposal.leader.address}"

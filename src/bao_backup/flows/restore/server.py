@@ -61,26 +61,25 @@ class RestoreServer:
         self.login = RestoreLogin(bao)
         self.retry_policy = retry_policy
         self._context = context
-        self._leader_found = False
+        self._leader: Leader | None = None
 
     def find_leader(self) -> Leader:
-        """Wait for a leader. If nodes are sealed or uninitialised, the LeaderError says what to do."""
+        """Wait for a leader. If a person must act, the LeaderError says what to do."""
         policy = self.retry_policy
-        if self._leader_found:  # then the addresses are right, and the cluster exists
+        if self._leader is not None:  # then the addresses are right, and the cluster exists
             policy = replace(policy, refused_wait=inf, uninitialized_wait=inf)
         try:
-            leader = wait_for_leader(self.bao, self._context, policy, self._advise)
+            leader = wait_for_leader(self.bao, self._context, policy, advise=self._advise, known=self._leader)
         except LeaderError as error:
             raise no_leader_error(self.bao.nodes(), error) from error
-        self._leader_found = True
+        self._leader = leader
         return leader
 
-    def _advise(self, error: LeaderError) -> None:
-        """Say at once what new servers need: they get no leader by waiting."""
-        if self._leader_found or not error.uninitialized:
-            return
-        if (explained := no_leader_error(self.bao.nodes(), error)) is not error:
-            self._context.reporter.report(explained.hint)
+    def _advise(self, error: LeaderError) -> str:
+        """What a person must do. For new servers, that is another restore."""
+        if self._leader is None and error.uninitialized:
+            return no_leader_error(self.bao.nodes(), error).hint
+        return error.hint
 
     def sample(self) -> HealthSample:
         """The state of each node now."""

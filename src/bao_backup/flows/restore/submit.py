@@ -19,6 +19,7 @@ from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.handover import ahead
+from bao_backup.ports import Detail
 
 #: The marker lives this number of seconds longer than the watch: for sending, and for differing clocks.
 MARKER_RESERVE = 7200.0
@@ -53,10 +54,10 @@ class Submission:
         leader, before, marker_until = self._server.retry(lambda: self._prepare(proposal, watch_seconds))
         report = self._context.reporter.report
         self._context.cancellation.raise_if_cancelled()
-        report(f"sending {proposal.location} to {leader.address}, {proposal.path}")
+        report(f"sending the backup to {leader.address}")
         accepted = self._send_past_rate_limit(leader, proposal)
         if accepted:
-            report("the server accepted the snapshot")
+            report(Detail("the server accepted the snapshot"))
         else:
             report("the server's answer was lost: finding out whether it applied the snapshot")
         inventory = proposal.contents.inventory

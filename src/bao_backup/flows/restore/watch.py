@@ -19,6 +19,10 @@ from bao_backup.core.restore.outcome import not_applied_error, sealed_error, unk
 from bao_backup.flows.restore.evidence import EvidenceGatherer
 from bao_backup.flows.restore.server import RestoreServer
 from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Detail
+
+#: A server usually settles within so many seconds. Until then, its states are details.
+_USUAL_WAIT = 15.0
 
 
 class RestoreFinding(NamedTuple):
@@ -53,7 +57,7 @@ def watch_until_known(
     clock, cancellation, reporter, _ = context
     begun = clock.monotonic()
     samples: deque[HealthSample] = deque(maxlen=LONGEST_SAMPLES)
-    reported = ""
+    reported = ("", False)
     while True:
         sample, failed = _sample(server)
         samples.append(sample)
@@ -77,9 +81,11 @@ def watch_until_known(
             if verdict is Verdict.UNKNOWN:
                 ended = "although the server has settled"
                 raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing)
-            if seen != reported:
-                reporter.report(f"waiting for the server: {seen}")
-                reported = seen
+            is_late = clock.monotonic() - begun >= _USUAL_WAIT
+            if (seen, is_late) != reported:
+                message = f"waiting for the server: {seen}"
+                reporter.report(message if is_late else Detail(message))
+                reported = (seen, is_late)
             if clock.monotonic() - begun >= longest:
                 ended = f"after {longest:g} s"
                 raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing)

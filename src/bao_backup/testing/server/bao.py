@@ -10,7 +10,7 @@ from bao_backup.core.errors.restore import RestoreDeniedError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError, SnapshotDeniedError
 from bao_backup.core.schedule.expiry import Lifetimes
 from bao_backup.core.server.login import LoginFacts
-from bao_backup.core.server.no_leader import are_uninitialized
+from bao_backup.core.server.no_leader import are_uninitialized, required_action
 from bao_backup.core.server.nodes import Leader, Node, NodeState, OwnAnswer
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
@@ -72,7 +72,9 @@ class MemoryBao:
                 self._end(fault)
                 return self._leader(address)
         said = ", ".join(f"{address}: {_SAID.get(state, state)}" for address, state in states.items())
-        error = LeaderError("find the active node of the cluster", said)
+        error = LeaderError(
+            "find the active node of the cluster", said, hint=required_action([*states.values()])
+        )
         error.uninitialized = are_uninitialized(states.values())
         raise error
 

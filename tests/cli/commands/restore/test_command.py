@@ -19,6 +19,7 @@ from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import DATABASE, Database
 from bao_backup.adapters.local.exclusive import hold
+from bao_backup.cli.commands.restore.text import TO_CHECK
 from bao_backup.cli.selection.cluster import ClusterSelection, load_settings
 from bao_backup.cli.selection.restore import RestoreChoice, settings_of
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock
@@ -51,19 +52,15 @@ def choices(site: RestoreWorld) -> dict[str, list[str]]:
 
 @pytest.mark.parametrize("how", ["whole key", "last part", "short id", "latest", "before", "file"])
 def test_the_old_data_is_back_and_the_new_is_gone(site: RestoreWorld, how: str) -> None:
-    """The overwritten data is in a safety backup, and the last line of the output restores it."""
+    """The overwritten data is in a safety backup, and a printed command restores it."""
     answer = site.command("restore", *choices(site)[how], "--yes")
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
     (safety,) = site.safety_keys()
     lines = answer.out.splitlines()
     restored = str(site.file()) if how == "file" else site.key
-    said = (
-        f"{restored} is restored: {site.server.address} leads, and holds 15 of the 16 records of the backup"
-    )
-    assert lines[0] == f"{said}; the server itself changed the other one"
-    assert "records of the backup" not in answer.err, "once is enough"
-    back = lines[-1].removeprefix("the way back: ")
+    assert lines[-1] == f"{restored} is restored to default/prod"
+    back = lines[-2].removeprefix("To undo this restore, run: ")
     assert shlex.split(back)[:4] == ["bao-backup", "restore", "--key", safety]
 
 
@@ -78,7 +75,7 @@ def test_a_deadline_is_chosen(site: RestoreWorld) -> None:
     """The way back contains the deadline, too."""
     answer = site.command("restore", "--latest", "--yes", "--deadline", "12h")
     assert answer.code == 0, answer.err
-    assert "--deadline 12h" in answer.out.splitlines()[-1]
+    assert "--deadline 12h" in answer.out.splitlines()[-2]
     choice = RestoreChoice(latest=True, deadline="1h30m", to=(site.server.address,), token_file=Path("token"))
     assert (
         settings_of(ClusterSelection(target=f"file://{site.world.target}"), choice).deadline_seconds == 5400
@@ -106,32 +103,43 @@ def test_a_token_file_without_a_token(site: RestoreWorld, document: bool, conten
 def test_the_way_back_is_a_command_that_works(site: RestoreWorld) -> None:
     """The printed command works, with --yes."""
     answer = site.command("restore", "--latest", "--yes")
-    back = shlex.split(answer.out.splitlines()[-1].removeprefix("the way back: "))
+    back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert site.command(*back[1:], "--yes", config=None).code == 0
     assert site.data == {"x": NEW, "y": NEW}
 
 
 def test_what_is_overwritten_by_what_is_shown(site: RestoreWorld) -> None:
     """The output describes the cluster, the backup, and the location of the safety backup."""
-    said = site.command("restore", "--latest", "--yes").err
+    answer = site.command("restore", "--latest", "--yes", "--verbose")
+    said = answer.err
     body = (site.world.target / site.key).read_bytes()
     for words in (
-        "This restore overwrites everything in",
-        f"cluster          default/prod ({site.cluster.name})",
-        f"cluster id       {site.cluster.id}",
-        f"leader           {site.server.address}",
-        "nodes            1 node",
-        "unseal keys      afterwards today's unseal keys open it, as before",
-        "version          2.4.4",
-        "seal             shamir, 1 of 1 shares",
-        f"key              file://{site.world.target}/{site.key}",
-        f"({len(body)} bytes)",
-        "verified just now",
+        f"This restore overwrites everything in default/prod ({site.cluster.name})",
+        f"cluster id     {site.cluster.id}",
+        f"server         {site.server.address}, version 2.4.4, 1 node",
+        "unseal keys    afterwards today's unseal keys open it, as before",
+        "server seal    shamir, 1 of 1 shares",
+        f"backup         file://{site.world.target}/{site.key}",
+        f" {len(body)} bytes",
+        "version 2.4.4, verified",
         "3 sys/policy, ",
-        f"First the old data is backed up to file://{site.world.target}/default/prod, then",
+        f"safety backup  file://{site.world.target}/default/prod\n",
+        "the server accepted the snapshot",
     ):
         assert words in said
     assert " ago" in said or ", now" in said
+    assert said.count("the leader is") == 1
+    assert "holds 15 of the 16 records of the backup; the server itself changed the other one" in answer.out
+
+
+def test_without_verbose_it_fits_a_screen(site: RestoreWorld) -> None:
+    """What the decision needs, the long steps, and what to do next."""
+    answer = site.command("restore", "--latest", "--yes")
+    lines = [line for line in (answer.err + answer.out).splitlines() if not line.startswith("waiting for")]
+    assert [line.split()[0] for line in lines] == [
+        *["verifying", "the", "This", "server", "backup", "taken", "contents", "unseal", "safety"],
+        *["backing", "the", "sending", "next:", "To", site.key],
+    ]
 
 
 def test_json_is_the_result_and_nothing_else(site: RestoreWorld) -> None:
@@ -180,10 +188,7 @@ def test_without_a_terminal_nobody_is_asked(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest")
     assert (answer.code, answer.out) == (1, "")
     assert answer.err.splitlines() == [answer.complaint]
-    assert (
-        "there is no terminal to ask for confirmation; run it on a terminal, or confirm with --yes"
-        in answer.complaint
-    )
+    assert "there is no terminal to ask for confirmation; confirm with --yes" in answer.complaint
     assert site.data == {"x": NEW, "y": NEW}
 
 
@@ -204,7 +209,7 @@ def test_an_option_that_would_not_count_in_a_job_is_refused(
     for name, value in to_environment(job(site)).items():
         monkeypatch.setenv(name, value)
     answer = site.command("restore", *options, config=None)
-    assert (answer.code, f"RESTORE_CONFIG is set, and {options[0]} given" in answer.complaint) == (1, True)
+    assert (answer.code, f"is set, so {options[0]} would be ignored" in answer.complaint) == (1, True)
     assert site.data == {"x": NEW, "y": NEW}
 
 
@@ -270,10 +275,10 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
         (safety,) = site.safety_keys()
         *_, complaint, following, before, back, asks = answer.err.splitlines()
         assert complaint == answer.complaint
-        assert asks.startswith("find out: bao-backup restore --find-out --key default/prod/")
+        assert asks.startswith(f"{TO_CHECK}bao-backup restore --find-out --key default/prod/")
         assert f"--former {safety} --config " in asks
-        assert before.startswith(f"the old data of the cluster {site.cluster.name} is in {safety}, ")
-        assert back.startswith(f"the way back: bao-backup restore --key {safety} ")
+        assert before == f"the old data of the cluster {site.cluster.name} is in the safety backup {safety}"
+        assert back.startswith(f"To undo this restore, run: bao-backup restore --key {safety} ")
         assert following.startswith("next: "), "what to do now follows what happened"
         assert answer.err.count(following.removeprefix("next: ")) == 1, "under stress, once is enough"
     elif reason == "RestoreRefused":
@@ -284,13 +289,12 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
 
 
 def test_without_a_safety_backup_there_is_no_way_back(site: RestoreWorld) -> None:
-    """The command says so before and after the restore."""
+    """The command warns of that."""
     answer = site.command("restore", "--latest", "--yes", "--no-safety-backup")
     assert answer.code == 0
-    assert "holds 15 of the 16 records of the backup; the server itself changed the other one" in answer.out
-    assert "The old data is NOT backed up first: there is no way back." in answer.err
+    assert "warning: there is no safety backup, so this restore cannot be undone" in answer.err
     assert site.safety_keys() == []
-    assert "the way back" not in answer.out
+    assert "To undo" not in answer.out
 
 
 # --- to where ------------------------------------------------------------------------------------
@@ -323,13 +327,13 @@ def test_without_any_document(site: RestoreWorld, named: str) -> None:
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
     (safety,) = site.safety_keys()
-    back = shlex.split(answer.out.splitlines()[-1].removeprefix("the way back: "))
+    back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert back == [
         *["bao-backup", "restore", "--key", safety, "--target", f"file://{site.world.target}"],
         *["--cluster", "default/prod", "--to", site.server.address, "--token-file", str(site.token())],
     ]
-    needed = f"the way back needs a token that the restored data knows: put it into {site.token()}"
-    assert answer.out.splitlines()[-2] == needed
+    needed = f"a token that is valid after the restore: put it in {site.token()}"
+    assert answer.out.splitlines()[-3] == f"To undo this restore, you need {needed}"
     site.token()  # the root token is the snapshot's now: the same here
     assert site.command(*back[1:], "--yes", config=None).code == 0
     assert site.data == {"x": NEW, "y": NEW}
@@ -345,7 +349,7 @@ def test_the_shells_server_is_enough(site: RestoreWorld, monkeypatch: pytest.Mon
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
     needed, back = answer.out.splitlines()[-2:]
-    assert needed.endswith("put it into BAO_TOKEN")
+    assert needed.endswith("put it in BAO_TOKEN")
     assert f"--to {site.server.address}" in back
 
 
@@ -384,7 +388,7 @@ def test_a_file_that_is_not_there_is_told_before_anything_is_read(site: RestoreW
     answer = site.command("restore", "--latest", "--yes", option, "nowhere.txt")
     assert answer.code == 1
     assert answer.err.splitlines() == [answer.complaint]
-    assert f"{option} nowhere.txt is not there, or may not be read; name a file" in answer.complaint
+    assert f"{option} nowhere.txt is missing or unreadable; check the file's path" in answer.complaint
 
 
 def test_a_file_and_a_server_are_enough(site: RestoreWorld) -> None:
@@ -459,7 +463,7 @@ def test_beside_a_manager_the_lock_is_held_and_given_back(site: RestoreWorld, tm
     lock_of(site, state)
     answer = site.command("restore", "--latest", "--yes", "--state", str(state))
     assert (answer.code, lock_of(site, state)) == (0, None)
-    assert f"--state {state}" in answer.out.splitlines()[-1]
+    assert f"--state {state}" in answer.out.splitlines()[-2]
 
 
 def test_a_state_folder_that_is_none(site: RestoreWorld) -> None:
@@ -523,7 +527,7 @@ def test_a_jobs_environment_and_options_do_not_go_together(
     for name, value in to_environment(settings).items():
         monkeypatch.setenv(name, value)
     answer = site.command("restore", "--latest", "--yes")
-    assert (answer.code, "RESTORE_CONFIG is set, and " in answer.complaint) == (1, True)
+    assert (answer.code, "RESTORE_CONFIG is set, so " in answer.complaint) == (1, True)
     assert "--latest" in answer.complaint
 
 

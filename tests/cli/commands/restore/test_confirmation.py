@@ -20,7 +20,7 @@ from tests.cli.world import TIMEOUT, plain_environment
 
 from bao_backup.adapters.devserver import DevelopmentCluster
 
-QUESTION = "Type the cluster's name, default/prod, to go on"
+QUESTION = "Type default/prod to continue"
 #: The program, with a restore that asks a development server again at once.
 PROGRAM = """
 import sys
@@ -103,14 +103,14 @@ def terminal(site: RestoreWorld) -> Iterator[Terminal]:
 def test_the_clusters_name_is_a_yes(site: RestoreWorld, terminal: Terminal, answer: str) -> None:
     """The cluster's name and "yes" are accepted. Nothing is changed before."""
     terminal.until(QUESTION)
-    assert f"key              file://{site.world.target}/{site.key}" in terminal.shown
+    assert f"backup         file://{site.world.target}/{site.key}" in terminal.shown
     assert (site.data, site.safety_keys()) == ({"x": NEW, "y": NEW}, [])
     terminal.type(answer + "\n")
     assert terminal.end() == 0, terminal.shown
     assert site.data == {"x": OLD}
-    for phase in ("backing up the old data", "sending file://", "waiting for the server"):
+    for phase in ("backing up the old data", "sending the backup", "waiting for the server"):
         assert phase in terminal.shown
-    assert f"the way back: bao-backup restore --key {site.safety_keys()[0]}" in terminal.out
+    assert f"To undo this restore, run: bao-backup restore --key {site.safety_keys()[0]}" in terminal.out
 
 
 def with_warnings(site: RestoreWorld) -> None:
@@ -148,9 +148,9 @@ def test_what_to_do_next_follows_the_outcome(site: RestoreWorld) -> None:
         terminal.until(QUESTION)
         terminal.type("yes\n")
         assert terminal.end() == 4
-        _, _, end = terminal.shown.partition("bao-backup: RestoreSealed: ")
-        outcome, following, *_ = end.splitlines()
-        assert outcome.startswith("the server has the backup, and waits for the unseal keys of that time")
+        _, _, end = terminal.shown.partition("Error: ")
+        outcome, _cause, following, *_ = end.splitlines()
+        assert outcome.startswith("the server has the backup, and is waiting for the backup's unseal keys")
         assert following.startswith("next: restart every server, and unseal it with the unseal keys")
 
 
@@ -169,7 +169,7 @@ def test_the_line_says_that_it_waits_for_the_server(site: RestoreWorld) -> None:
     site.cluster.settled = settled = Held()
     settled.release()
     with closing(Terminal(site, "--latest", "--yes")) as terminal:
-        terminal.until("the server accepted the snapshot")
+        terminal.until("sending the backup")
         terminal.until("waiting for the server 0:00:(?!00)..")
         settled.release()
         assert terminal.end() == 0
@@ -192,7 +192,8 @@ def test_anything_else_is_no(site: RestoreWorld, terminal: Terminal, answer: str
     terminal.until(QUESTION)
     terminal.type(answer)
     assert terminal.end() == 1
-    assert "it was not confirmed; nothing was changed" in terminal.shown
+    assert "the restore was not confirmed" in terminal.shown
+    assert "nothing was changed" in terminal.shown
     assert (site.data, site.safety_keys()) == ({"x": NEW, "y": NEW}, [])
 
 
@@ -214,7 +215,8 @@ def test_a_signal_ends_the_asking(site: RestoreWorld, terminal: Terminal, number
     terminal.until(QUESTION)
     os.kill(terminal.process.pid, number)
     assert terminal.end() == 7
-    assert f"restore default/prod: ended by {number.name}; nothing was changed" in terminal.shown
+    for words in ("cannot restore default/prod", f"by {number.name}", "nothing was changed"):
+        assert words in terminal.shown
     assert (site.data, site.safety_keys()) == ({"x": NEW, "y": NEW}, [])
 
 

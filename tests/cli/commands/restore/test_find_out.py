@@ -64,12 +64,12 @@ def test_without_the_data_from_before_it_may_be_unknown(site: RestoreWorld) -> N
 @pytest.mark.parametrize(
     ("options", "why"),
     [
-        (("--latest", "--former", "x"), "--former is for --find-out alone"),
+        (("--latest", "--former", "x"), "--former requires --find-out"),
         (
             ("--latest", "--find-out", "--force"),
-            "--force says how to restore, and --find-out restores nothing",
+            "restores nothing, so it cannot be used with --force",
         ),
-        (("--latest", "--find-out", "--kubernetes"), "--find-out asks the server itself, not Kubernetes"),
+        (("--latest", "--find-out", "--kubernetes"), "and cannot use --kubernetes"),
     ],
 )
 def test_options_that_do_not_go_together(site: RestoreWorld, options: tuple[str, ...], why: str) -> None:

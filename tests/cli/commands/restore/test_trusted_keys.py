@@ -81,11 +81,13 @@ def test_the_way_back_works(site: SignedWorld, signed: bool) -> None:
         site.private_key.unlink()
     answer = site.command("restore", "--latest", "--yes")
     assert answer.code == 0, answer.err
-    *before, back = answer.out.splitlines()
+    *before, back, _ = answer.out.splitlines()
     if not signed:
         fetch = shlex.split(before[-1].partition("signed it: ")[2])
         assert site.command(*fetch[1:], config=None).code == 0
-    answer = site.command(*shlex.split(back.removeprefix("the way back: "))[1:], "--yes", config=None)
+    answer = site.command(
+        *shlex.split(back.removeprefix("To undo this restore, run: "))[1:], "--yes", config=None
+    )
     assert answer.code == 0, answer.err
     assert site.data == {"x": NEW, "y": NEW}
 

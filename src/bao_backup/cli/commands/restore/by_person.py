@@ -19,6 +19,7 @@ from bao_backup.cli.commands.restore.text import (
     done_in_words,
     may_be_new_in_words,
     proposal_in_words,
+    question_for,
 )
 from bao_backup.cli.commands.restore.way_back import find_out, way_back
 from bao_backup.cli.selection.advice import advice_for
@@ -62,6 +63,8 @@ class PersonOrder(RestoreOrder):
     state: Path
     #: Whether the folder was given, and is not the default.
     state_given: bool
+    dry_run: bool = False
+    verbose: bool = False
     settings: RestoreSettings | None = None
     proposal: Proposal | None = field(default=None, repr=False)
     seen: tuple[str, ...] = ()
@@ -78,8 +81,8 @@ class PersonOrder(RestoreOrder):
 
     def load(self) -> RestoreSettings:
         check_choice(self.choice)
-        if not self.yes and not is_terminal():
-            hint = "run it on a terminal, or confirm with --yes"
+        if not (self.yes or self.dry_run or is_terminal()):
+            hint = "confirm with --yes, or see what would happen with --dry-run"
             raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
         self.choice = with_server_of_shell(self.source, self.choice, without_login=_NEW_SERVERS)
         self.settings = replace(settings_of(self.source, self.choice), unattended=self.yes)
@@ -101,35 +104,31 @@ class PersonOrder(RestoreOrder):
             open_state(self.state).close()
         self.locks = RestoreLocks(self.state, overwritten)
         if not self.locks.check() and self.state_given:
-            print_message(f"the manager with {self.state} does not manage this cluster: no lock is needed")
+            print_message(f"no lock is needed: the manager in {self.state} does not manage this cluster")
 
     def agree(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
         stop.raise_if_cancelled()
         self.proposal = proposal
         now = datetime.now(UTC)
         lines = (
-            init_proposal_in_words(proposal, now)
+            init_proposal_in_words(proposal, now, verbose=self.verbose)
             if isinstance(proposal, InitProposal)
-            else proposal_in_words(proposal, now)
+            else proposal_in_words(proposal, now, verbose=self.verbose)
         )
         for line in lines:
             reporter.report(line)
         self.seen = proposal.warnings
-        if self.yes:
+        if self.yes or self.dry_run:
             return
         named = f"{proposal.namespace}/{proposal.name}"
         doing, hint = f"restore {named}", "nothing was changed"
         try:
             with reporter.aside(), stop.paused():
-                agreed = ask(
-                    f"Type the cluster's name, {named}, to go on (anything else ends it):",
-                    {named, proposal.name, "yes"},
-                    stop,
-                )
+                agreed = ask(question_for(named), {named, proposal.name, "yes"}, stop)
         except InterruptedRunError as error:
             raise InterruptedRunError(doing, error.why, hint=hint) from error
         if not agreed:
-            raise ConfigurationError(doing, "it was not confirmed", hint=hint)
+            raise ConfigurationError(doing, "the restore was not confirmed", hint=hint)
 
     @contextmanager
     def hold(self) -> Iterator[None]:
@@ -155,7 +154,7 @@ class PersonOrder(RestoreOrder):
             back = way_back(self.source, self.choice, self.settings, safety_key, state)
         asks = find_out(self.source, self.choice, self.settings, ended.result.key, safety_key)
         if ended.restored is not None:
-            return done_in_words(ended.result, ended.restored, back, asks)
+            return done_in_words(ended.restored, back, asks, verbose=self.verbose)
         if error is not None and ended.may_be_new:
             before = self.proposal.leader.cluster_name if self.proposal is not None else ""
             return may_be_new_in_words(error, before, safety_key, back, asks)
@@ -183,6 +182,6 @@ def _check_files(choice: RestoreChoice) -> None:
     """Raise ConfigurationError for missing files, before a large backup is read."""
     for option, path in (("--token-file", choice.token_file), ("--ca-file", choice.ca_file)):
         if path is not None and not os.access(path, os.R_OK):
-            why = f"{option} {shown_name(path)} is not there, or may not be read"
-            raise ConfigurationError(DOING, why, hint="name a file that may be read")
+            why = f"{option} {shown_name(path)} is missing or unreadable"
+            raise ConfigurationError(DOING, why, hint="check the file's path and permissions")
     require_key_files(choice.unseal_keys)

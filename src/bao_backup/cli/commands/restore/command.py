@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+import msgspec
 from click.core import ParameterSource
 
 from bao_backup.cli.commands.restore.order import JobOrder, RestoreOrder
@@ -19,11 +20,14 @@ from bao_backup.cli.selection.encryption import encrypt_option, identity_option,
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.cli.selection.server import allow_insecure_option
 from bao_backup.cli.selection.waiting import retry_policy, wait_option
+from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.restore.plan import plan_of
 from bao_backup.core.restore.settings import VARIABLE
 from bao_backup.core.run.outcome import NOT_CHECKED
 from bao_backup.executor.restore import RestoreOutcome, RestorePorts, run_restore
 from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.terminal.brief import BriefReporter
 from bao_backup.terminal.output import (
     discard_output,
     output_option,
@@ -39,36 +43,30 @@ if TYPE_CHECKING:  # a Job has no options
 
 EPILOG = """\b
 Examples:
-  bao-backup restore --config clusters.yaml --cluster default/vault --latest
-  bao-backup restore --config clusters.yaml --before 2026-11-22T02:00:00Z \\
+  bao-backup restore --config clusters.yaml latest --dry-run
+  bao-backup restore --config clusters.yaml --cluster default/vault 5c7ad90e
+  bao-backup restore --config clusters.yaml --before 2026-11-22T02:00:00Z
+  bao-backup restore --kubernetes --cluster production/vault latest
+\b
+Without a document, into the server at BAO_ADDR, or into another server that
+is initialised and unsealed:
+  bao-backup restore --target s3://backups/team-a latest
+  bao-backup restore --target s3://backups/team-a --credentials keys \\
+    latest --force --to https://new.example:8200 --ca-file ca.crt \\
     --token-file token
-  bao-backup restore --config clusters.yaml \\
-    --key 5c7ad90e
-  bao-backup restore --config clusters.yaml --from vault.snap \\
-    --to https://new.example:8200 --force
+If the server requires a client certificate, set BAO_CLIENT_CERT and
+BAO_CLIENT_KEY.
 \b
-On Kubernetes, the manager restores it:
-  bao-backup restore --kubernetes --cluster production/vault --latest
-\b
-Into new servers that are not initialised, after the cluster was lost:
-  bao-backup restore --target s3://backups/team-a --latest --init \\
+Into new, uninitialised servers, after the cluster was lost:
+  bao-backup restore --target s3://backups/team-a latest --init \\
     --to https://vault-0:8200 --to https://vault-1:8200 --unseal-keys -
 \b
-Without a document, into the server of BAO_ADDR, or into another server that
-is initialised and unsealed:
-  bao-backup restore --target s3://backups/team-a --latest
-  bao-backup restore --target s3://backups/team-a --credentials keys \\
-    --latest --force --to https://new.example:8200 --ca-file ca.crt \\
-    --token-file token
-A server that demands a client certificate is shown that of BAO_CLIENT_CERT
-and BAO_CLIENT_KEY.
-\b
-The login needs more permissions than the one for backups. This prints them:
+A restore needs more permissions than a backup. To print the policy:
   bao-backup policy server --for restore --config clusters.yaml
 \b
-Exit code 9 means: nobody knows whether the server has the backup. Do not
-restore again. As soon as a login works, find it out:
-  bao-backup restore --find-out --key KEY --former KEY_OF_BEFORE ...
+Exit code 9 means that the outcome is unknown. Do not restore again. As soon
+as you can log in, check which data the server has:
+  bao-backup restore --find-out --key KEY --former SAFETY_BACKUP ...
 """
 
 _DOING = "restore a backup"
@@ -84,34 +82,35 @@ def _options(command: Any) -> Any:
             "--key",
             metavar="KEY",
             default="",
-            help="The backup with this key, last part of a key, or short id, as `list` shows it.",
+            help="Restore the backup with this ID or key, as `list` shows it.",
         ),
-        click.option("--latest", is_flag=True, help="The newest good backup."),
+        click.option("--latest", is_flag=True, help="Restore the newest good backup."),
         click.option(
             "--before",
             metavar="TIME",
             default="",
-            help="The newest good backup before TIME: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 36h or"
-            " 3d (ago).",
+            help="Restore the newest good backup before TIME: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or an"
+            " age such as 36h or 3d.",
         ),
-        click.option("--from", "file", type=file, help="The snapshot in a file, as `download` writes it."),
+        click.option("--from", "file", type=file, help="Restore the snapshot in this file."),
+        click.option("--dry-run", is_flag=True, help="Run all checks and show the plan, but change nothing."),
         click.option(
             "--to",
             metavar="URL",
             multiple=True,
-            help="Another server than the document's. Repeatable, for each node of its cluster. Default"
-            " without a document: BAO_ADDR.",
+            help="Restore into this server; repeat it for each node. Default: the document's, or BAO_ADDR.",
         ),
         click.option(
-            "--ca-file", type=file, help="CA of the server, in PEM. Default: the document's, or BAO_CACERT."
+            "--ca-file", type=file, help="The server's CA, in PEM. Default: the document's, or BAO_CACERT."
         ),
-        click.option("--server-name", metavar="NAME", default="", help="Server name in the certificates."),
+        click.option(
+            "--server-name", metavar="NAME", default="", help="Name to expect in the server's certificate."
+        ),
         allow_insecure_option,
         click.option(
             "--follow-leader",
             is_flag=True,
-            help="If the address is a load balancer, send the backup and the token to the address that the"
-            " leader advertises.",
+            help="Behind a load balancer, send the backup and the token to the leader's advertised address.",
         ),
         click.option(
             "--token-file",
@@ -123,50 +122,49 @@ def _options(command: Any) -> Any:
             "--init",
             "initialize",
             is_flag=True,
-            help="The servers are new: initialise the first one, restore into it, and let the others join."
-            " Needs no login. Refused if any server is initialised.",
+            help="Initialise the first of a set of new servers, restore into it, and join the others. Needs"
+            " no login, and fails if any server is already initialised.",
         ),
         click.option(
             "--unseal-keys",
             metavar="FILE|-",
             multiple=True,
-            help="With --init: file or folder with the unseal keys from the time of the backup; - asks for"
-            " them. Repeatable. Without it, the server waits for them.",
+            help="With --init: unseal the servers with the backup's keys from this file or folder, or - to"
+            " enter them. Repeatable.",
         ),
         click.option(
             "--force",
             is_flag=True,
-            help="Also restore a backup with other unseal keys, which seals the server, or from a newer"
-            " version. With --init, it only allows the newer version.",
+            help="Accept a backup from a newer version, or with other unseal keys, which seals the server."
+            " With --init, only the version matters.",
         ),
         click.option(
             "--accept-other-keys",
             is_flag=True,
-            help="With --force: accept that afterwards only the unseal keys from the time of the backup open"
-            " the cluster.",
+            help="With --force: accept that only the backup's unseal keys will unseal the cluster.",
         ),
         click.option(
             "--no-safety-backup",
             is_flag=True,
-            help="Do not back up the old data first. There is no way back then.",
+            help="Skip the safety backup. The restore cannot be undone then.",
         ),
         click.option(
             "--deadline",
             metavar="DURATION",
             default="",
-            help="Time limit, without the time for your answer: 90m, 12h. Default: 4h.",
+            help="Time limit such as 90m, not counting the confirmation prompt. Default: 4h.",
         ),
         wait_option,
         click.option(
             "--find-out",
             is_flag=True,
-            help="Restore nothing. Compare the server's data with the backup, and say which data it has.",
+            help="Only check whether the server has the backup's data.",
         ),
         click.option(
             "--former",
             metavar="KEY",
             default="",
-            help="With --find-out: the safety backup of the restore.",
+            help="With --find-out: also compare with this safety backup.",
         ),
         click.option(
             "--identity-secret",
@@ -174,28 +172,28 @@ def _options(command: Any) -> Any:
             default="",
             help="With --kubernetes: the Secret with the identities that decrypt the backup.",
         ),
-        click.option("--yes", is_flag=True, help="Do not ask."),
+        click.option("--yes", is_flag=True, help="Do not ask for confirmation."),
         click.option(
-            "--expect-sha256", metavar="HEX", default="", help="Refuse a backup with another SHA-256."
+            "--expect-sha256", metavar="HEX", default="", help="Fail unless the backup has this SHA-256."
         ),
         click.option(
             "--expect-version",
             metavar="VERSION",
             default="",
-            help="Refuse a backup from another server version.",
+            help="Fail unless the backup is from this server version.",
         ),
         click.option(
             "--expect-cluster-id",
             metavar="ID",
             default="",
-            help="Refuse a backup of a cluster with another id.",
+            help="Fail unless the backup is from the cluster with this ID.",
         ),
-        state_option("State directory of the manager. Its lock keeps backups and the restore apart."),
+        state_option("State directory of the manager, whose backups are paused during the restore."),
         click.option(
             "--result",
             type=file,
             envvar="BACKUP_RESULT_PATH",
-            help="File that gets the result as JSON; /dev/termination-log in a Job.",
+            help="Write the result to this file as JSON; /dev/termination-log in a Job.",
         ),
     )
     for option in reversed(options):
@@ -203,7 +201,7 @@ def _options(command: Any) -> Any:
     return command
 
 
-@click.command("restore", epilog=EPILOG)
+@click.command("restore", epilog=EPILOG, options_metavar="[OPTIONS] [BACKUP]")
 @manager_options
 @selection_options
 @identity_option
@@ -214,19 +212,22 @@ def _options(command: Any) -> Any:
 def restore_command(
     invocation: Invocation, /, *, source: ClusterSelection, manager: ManagerSelection | None, **given: Any
 ) -> int:
-    """Restore a backup into a cluster. This overwrites everything in the cluster.
+    """Restore BACKUP (an ID, a key, a file, or latest) into a cluster.
 
-    The command verifies the backup, shows what it would overwrite, and asks. It backs up the old data
-    first, sends the snapshot once, and waits until the outcome is known.
+    This overwrites everything in the cluster. The command verifies the backup, asks for confirmation, and
+    takes a safety backup of the current data first.
     """
-    output, result = given["output"], given["result"]
+    output, result, dry_run = given["output"], given["result"], given["dry_run"]
     check_empty(_DOING, given)
     if given["former"] and given["initialize"] and not given["find_out"]:
         why = "--former names the safety backup of an earlier restore, and new servers have none"
-        raise ConfigurationError(_DOING, why, hint="leave --former out; --key KEY selects the backup")
+        raise ConfigurationError(_DOING, why, hint="remove --former, and select the backup with --key")
     if given["find_out"] and (given["initialize"] or given["unseal_keys"]):
         why = "--find-out restores nothing, and takes neither --init nor --unseal-keys"
-        raise ConfigurationError(_DOING, why, hint="leave them out")
+        raise ConfigurationError(_DOING, why, hint="remove those options")
+    if dry_run and result is not None and manager is None:
+        why = "a dry run writes nothing, not even the file of --result"
+        raise ConfigurationError(_DOING, why, hint="use --output json instead")
     if given["find_out"] or given["former"]:
         there = load("bao_backup.cli.commands.restore.find_out")
         there.find_out(source, manager, _choice(given), given, output)
@@ -234,15 +235,17 @@ def restore_command(
     if manager is not None:
         warn_of_variable()
         there = load("bao_backup.cli.commands.restore.on_kubernetes")
-        code: int = there.restore(manager, source, _choice(given), yes=given["yes"], output=output)
+        code: int = there.restore(
+            manager, source, _choice(given), yes=given["yes"], dry_run=dry_run, output=output
+        )
         return code
     retry = invocation.restore_retry
-    if _is_job():
+    if _is_job(dry_run=dry_run):
         order: RestoreOrder = JobOrder()
         # An operator may be about to initialise the servers.
         retry = retry or RestoreRetryPolicy(uninitialized_wait=inf)
     else:
-        order = _by_person(source, given)
+        order = _by_person(source, given, verbose=invocation.verbose)
         retry = retry or retry_policy(RestoreRetryPolicy, given["wait"])
     with order.collect_warnings():
         return _run(order, retry, result, output, verbose=invocation.verbose)
@@ -257,29 +260,33 @@ def _run(
             order.load,
             environment=os.environ,
             result_file=result,
-            reporter=reporter,
+            reporter=reporter if order.verbose else BriefReporter(reporter),
             agree=lambda proposal, stop: order.agree(proposal, stop, reporter),
             hold=order.hold,
             ports=RestorePorts(
                 retry=retry, advice=order.advice, reword=order.reword, check_keys=order.key_check(reporter)
             ),
             last=True,
+            dry_run=order.dry_run,
         )
     for warning in (*ended.result.warnings, *order.record(ended)):
         if warning not in order.seen:
             print_message(warning if warning.startswith(NOT_CHECKED) else f"warning: {warning}")
-    lines = order.ending(ended)
+    lines = [one_line(ended.result.message)] if ended.plan else order.ending(ended)
     if ended.error is not None:
         told = f"next: {ended.error.hint}" in lines
         print_error(ended.error, verbose=verbose, with_hint=not told)
-    _answer(ended, lines, output)
+    _answer(ended, lines, output, dry_run=order.dry_run)
     return ended.result.exit_code
 
 
-def _answer(ended: RestoreOutcome, lines: Sequence[str], output: str) -> None:
+def _answer(ended: RestoreOutcome, lines: Sequence[str], output: str, *, dry_run: bool) -> None:
     """Print the result. A closed output does not change the outcome of the restore."""
     try:
-        if output == "json":
+        if output == "json" and dry_run:
+            plan = plan_of(ended.plan) if ended.plan else None
+            print_json({"dryRun": True, **msgspec.to_builtins(ended.result), "plan": plan})
+        elif output == "json":
             print_json(ended.result)
         elif ended.error is None and lines:
             write_out("\n".join(lines))
@@ -290,7 +297,7 @@ def _answer(ended: RestoreOutcome, lines: Sequence[str], output: str) -> None:
         print_message(line)
 
 
-def _is_job() -> bool:
+def _is_job(*, dry_run: bool) -> bool:
     """Whether the environment configures the restore.
 
     Raises ConfigurationError if there are also options: they would be ignored, and nobody would be asked.
@@ -298,18 +305,26 @@ def _is_job() -> bool:
     if not os.environ.get(VARIABLE, "").strip():
         return False
     chosen = [option for option in on_command_line().values() if option not in _OF_JOBS]
-    if chosen:
-        why = f"{VARIABLE} is set, and {' and '.join(chosen)} given"
+    if chosen or dry_run:  # a variable may ask for a dry run, too
+        why = f"{VARIABLE} is set, so {' and '.join(chosen) or '--dry-run'} would be ignored"
         raise ConfigurationError(_DOING, why, hint=f"unset {VARIABLE}, which is for Jobs")
     return True
 
 
-def _by_person(source: ClusterSelection, given: dict[str, Any]) -> RestoreOrder:
+def _by_person(source: ClusterSelection, given: dict[str, Any], *, verbose: bool) -> RestoreOrder:
     """The order of a person. Jobs do not load these modules."""
     from bao_backup.cli.commands.restore.by_person import PersonOrder
 
     by_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
-    return PersonOrder(source, _choice(given), given["yes"], given["state"], not by_default)
+    return PersonOrder(
+        source,
+        _choice(given),
+        given["yes"],
+        given["state"],
+        not by_default,
+        dry_run=given["dry_run"],
+        verbose=verbose,
+    )
 
 
 def _choice(given: dict[str, Any]) -> RestoreChoice:

@@ -31,9 +31,14 @@ from bao_backup.terminal.output import print_json, print_message, write_out
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.wiring import identities_in, stopped_by_signals, trusted_keys_of
 
-_DOING = "find out whose data a server holds"
+_DOING = "check which data the server has"
 #: Options that only matter for a restore.
-_OF_RESTORES = {"force": "--force", "accept_other_keys": "--accept-other-keys", "yes": "--yes"}
+_OF_RESTORES = {
+    "force": "--force",
+    "accept_other_keys": "--accept-other-keys",
+    "yes": "--yes",
+    "dry_run": "--dry-run",
+}
 
 
 def find_out(
@@ -85,8 +90,8 @@ def find_out(
         lines.append("next: you may skip a fresh node that you restarted after the restore")
     elif any(each.state is Freshness.NOT_CHECKED for each in found.nodes):
         lines.append(
-            "next: restart each standby that is not checked, unless you did so after the restore; after"
-            " another cluster's backup, restart every node, the leader last"
+            "next: restart each standby that was not checked, unless you already did after the restore;"
+            " after restoring another cluster's backup, restart every node, the leader last"
         )
     write_out("\n".join(lines))
 
@@ -94,11 +99,13 @@ def find_out(
 def _check(manager: ManagerSelection | None, given: Mapping[str, Any]) -> None:
     """Raise ConfigurationError for options that contradict each other."""
     if not given["find_out"]:
-        raise ConfigurationError(_DOING, "--former is for --find-out alone", hint="add --find-out")
+        raise ConfigurationError(_DOING, "--former requires --find-out", hint="add --find-out")
     if manager is not None:
-        hint = "run it with --config FILE, or --target URL, where the server can be reached"
-        raise ConfigurationError(_DOING, "--find-out asks the server itself, not Kubernetes", hint=hint)
+        hint = "use --config FILE or --target URL on a machine that can reach the server"
+        raise ConfigurationError(
+            _DOING, "--find-out connects to the server, and cannot use --kubernetes", hint=hint
+        )
     wrong = [option for name, option in _OF_RESTORES.items() if given[name]]
     if wrong:
-        why = f"{' and '.join(wrong)} says how to restore, and --find-out restores nothing"
-        raise ConfigurationError(_DOING, why, hint="leave it out")
+        why = f"--find-out restores nothing, so it cannot be used with {' or '.join(wrong)}"
+        raise ConfigurationError(_DOING, why, hint=f"remove {' and '.join(wrong)}")

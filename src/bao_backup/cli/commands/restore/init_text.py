@@ -9,26 +9,23 @@ from bao_backup.core.errors.base import one_line
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 
 
-def init_proposal_in_words(proposal: InitProposal, now: datetime) -> list[str]:
+def init_proposal_in_words(proposal: InitProposal, now: datetime, *, verbose: bool) -> list[str]:
     """Describe the new servers and the backup that they would get, one fact per line."""
     first, *others = proposal.new_nodes
     return [
-        "This restore initialises a new cluster",
-        pair_in_words("cluster", f"{proposal.namespace}/{proposal.name}"),
-        pair_in_words("first node", first.name),
-        *(pair_in_words("joins it", node.name) for node in others),
-        pair_in_words("version", first.version or "unknown"),
+        f"This restore initialises new servers for {proposal.namespace}/{proposal.name}",
+        pair_in_words("first node", f"{first.name}, version {first.version or 'unknown'}"),
+        *(pair_in_words("joining node", node.name) for node in others),
+        *backup_in_words(proposal, now, verbose=verbose),
         pair_in_words("unseal keys", proposal.keys_in_words),
-        *backup_in_words(proposal, now),
         *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
-        "None of these servers is initialised, so no data is overwritten.",
     ]
 
 
 def init_done_in_words(done: CompletedInit) -> list[str]:
-    """Describe a successful restore, and the next steps."""
+    """Describe a successful restore: the next steps, and last the result."""
     return [
-        one_line(done.headline),
         *(f"{name} has joined, and is unsealed" for name in done.joined),
         *(f"next: {step}" for step in done.next_steps),
+        one_line(done.headline),
     ]

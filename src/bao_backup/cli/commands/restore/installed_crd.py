@@ -29,8 +29,8 @@ async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json)
         _, unknown, fields = error.why.partition(_UNKNOWN)
         if not unknown:
             raise
-        why = f"the installed CRD of OpenBaoRestore is another operator's, or older: {unknown}{fields}"
-        hint = "leave out the options for these fields"
+        why = f"the installed OpenBaoRestore CRD is outdated, or another operator's: {unknown}{fields}"
+        hint = "remove the options that set these fields"
         if spec.get("initialize"):  # without the field, it would be a restore into a running cluster
             hint = (
                 "install this release's CRDs (bao-backup crds), or run restore --init without --kubernetes,"

@@ -10,11 +10,14 @@ from bao_backup.core.restore.terms import FIELDS
 #: The options that reach the document.
 _OF_DOCUMENT = {*FIELDS, "--cluster"}
 #: The options of the command itself.
-_OF_COMMAND = {"--kubernetes", "--kubeconfig", "--context", "--yes", "--output", "--verbose"}
+_OF_COMMAND = {"--kubernetes", "--kubeconfig", "--context", "--yes", "--dry-run", "--output", "--verbose"}
 
-_CONNECTION = "the Job connects as spec.connection of the OpenBaoCluster says", "change it there"
-_LOCAL_FILE = "the Job cannot read files of this machine"
-_DOCUMENT = "the Job uses the OpenBaoCluster on Kubernetes, and its Secrets", "name it with --cluster"
+_CONNECTION = "the Job uses spec.connection of the OpenBaoCluster", "change the connection there"
+_LOCAL_FILE = "the Job cannot read local files"
+_DOCUMENT = (
+    "the Job uses the OpenBaoCluster on Kubernetes, and its Secrets",
+    "name the cluster with --cluster",
+)
 _TARGET = (
     "the Job gets a target's credentials from a Secret",
     "name a target of the cluster with --target-name, or apply an OpenBaoRestore with spec.source.target",
@@ -33,7 +36,7 @@ REFUSED = {
         "the Job sends the backup only to an address of the OpenBaoCluster",
         "name each node in its spec.connection.addresses",
     ),
-    "--from": (_LOCAL_FILE, "restore a backup of a target with --key, or leave out --kubernetes"),
+    "--from": (_LOCAL_FILE, "select a stored backup with --key, or remove --kubernetes"),
     "--token-file": (
         _LOCAL_FILE,
         "set the cluster's spec.restore.jwtAuthRole, or apply an OpenBaoRestore with spec.tokenSecretRef",
@@ -41,18 +44,18 @@ REFUSED = {
     "--identity": (_LOCAL_FILE, "put the identity into a Secret, and name that with --identity-secret"),
     "--unseal-keys": (
         "unseal keys never go into a document",
-        "leave it out, and unseal the servers when the restore has ended",
+        "remove the option, and unseal the servers after the restore",
     ),
-    "--trusted-key": ("the Job trusts the keys that the OpenBaoCluster names", "change them there"),
+    "--trusted-key": ("the Job trusts the keys that the OpenBaoCluster names", "change the keys there"),
     "--encrypt-to": (
         "the safety backup is encrypted to the recipients of its target",
         "set encryption.recipients of that target in the OpenBaoCluster",
     ),
-    "--wait": ("an OpenBaoRestore has no field for the wait for a leader", "--deadline limits the whole run"),
-    "--state": ("the manager on Kubernetes has no state directory", "leave it out"),
-    "--result": ("the Job's result goes to the manager", "--output json prints the status that it leads to"),
+    "--wait": ("an OpenBaoRestore cannot limit the wait for a leader", "--deadline limits the whole run"),
+    "--state": ("the manager on Kubernetes has no state directory", "remove the option"),
+    "--result": ("the Job's result goes to the manager", "use --output json to print the status"),
 }
-_NO_FIELD = "an OpenBaoRestore has no field for it", "leave it out"
+_NO_FIELD = "an OpenBaoRestore has no field for it", "remove the option"
 
 
 def check_options() -> None:
@@ -63,7 +66,7 @@ def check_options() -> None:
             refused.setdefault(REFUSED.get(option, _NO_FIELD), []).append(option)
     if refused:
         whys = (
-            f"{' and '.join(options)} cannot be given with --kubernetes: {why}"
+            f"{' and '.join(options)} cannot be used with --kubernetes: {why}"
             for (why, _), options in refused.items()
         )
         raise ConfigurationError(DOING, "; ".join(whys), hint="; ".join(dict.fromkeys(h for _, h in refused)))

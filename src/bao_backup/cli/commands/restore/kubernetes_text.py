@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
+from bao_backup.cli.commands.restore.text import TO_CHECK, TO_UNDO, UNDOING_NEEDS
 from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.cluster import ClusterSelection
@@ -12,8 +14,10 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.reconcile.restore.commands import FIND_OUT_NEEDS, TO_FIND_OUT
-from bao_backup.core.reconcile.restore.run_ended import SEE_WARNINGS
+from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, NEXT
+from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, SEE_WARNINGS
 from bao_backup.core.reconcile.restore.way_back import BY_FILE, TO_GO_BACK, refuses_safety_backup
+from bao_backup.core.restore.outcome import LOGINS_GONE
 from bao_backup.core.restore.terms import as_options
 from bao_backup.flows.catalog.advice import DocumentAdvice
 
@@ -36,10 +40,24 @@ def for_command(message: str, source: ClusterSelection) -> str:
     return as_options(message)
 
 
+def result_in_words(status: RestoreStatus, source: ClusterSelection) -> str:
+    """The message of a successful restore, without what `next_steps` has."""
+    return for_command(status.message.partition(NEXT)[0], source).replace(f"; {LOGINS_GONE}", "")
+
+
+def next_steps(status: RestoreStatus) -> Iterator[str]:
+    """What a person must do after a successful restore."""
+    for kind in (ACTION_REQUIRED, RESTART_REQUIRED):
+        if condition := status.condition(kind):
+            yield f"next: {condition.message}"
+    if LOGINS_GONE in status.message:
+        yield f"next: {LOGINS_GONE}"
+
+
 def find_out(status: RestoreStatus) -> list[str]:
     """The command that finds out the outcome, after what it needs. Empty unless the status advises it."""
     command = status.message.partition(TO_FIND_OUT)[2]
-    return [f"finding out needs {FIND_OUT_NEEDS}", f"find out: {command}"] if command else []
+    return [f"The next command needs {FIND_OUT_NEEDS}.", TO_CHECK + command] if command else []
 
 
 def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreStatus) -> list[str]:
@@ -48,7 +66,7 @@ def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreS
     if not key:
         return []
     if refuses_safety_backup(cluster):
-        return [f"the way back is {key}: {BY_FILE}"]
+        return [f"{UNDOING_NEEDS}the safety backup {key}: {BY_FILE}"]
     words = ["restore", "--kubernetes", *line.options(("kubeconfig", "kube_context"))]
     words += ["--cluster", f"{cluster.metadata.namespace}/{cluster.metadata.name}", "--key", key]
     target = status.safety_backup_target or source.target_name
@@ -56,7 +74,5 @@ def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreS
         words += ["--target-name", target]
     needs = []
     if is_encrypted(key) and "identity_secret" not in line.parameters:
-        needs.append(
-            "the way back needs the private key of a recipient in a Secret: add --identity-secret NAME"
-        )
-    return [*needs, f"the way back: {format_command([*words, *line.options(_REPEATED)])}"]
+        needs.append(f"{UNDOING_NEEDS}the private key of a recipient in a Secret: add --identity-secret NAME")
+    return [*needs, TO_UNDO + format_command([*words, *line.options(_REPEATED)])]

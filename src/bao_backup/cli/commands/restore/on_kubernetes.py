@@ -16,7 +16,14 @@ from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
 from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
 from bao_backup.cli.commands.restore.kubernetes_options import check_options
-from bao_backup.cli.commands.restore.kubernetes_text import find_out, for_command, way_back
+from bao_backup.cli.commands.restore.kubernetes_text import (
+    find_out,
+    for_command,
+    next_steps,
+    result_in_words,
+    way_back,
+)
+from bao_backup.cli.commands.restore.text import pair_in_words, question_for
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import DOING, RestoreChoice, check_choice, deadline_of
@@ -30,12 +37,13 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.health.manager import ROLE_REMEDY
-from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, NEXT
-from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.resolve.restore_job import restore_problems
+from bao_backup.core.restore.plan import DRY_RUN
+from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP
 from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
 from bao_backup.core.restore.terms import as_options
+from bao_backup.core.run.outcome import NOT_CHECKED
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal
@@ -48,6 +56,10 @@ WAIT_STEP = 1.0
 UNSEEN = timedelta(seconds=30)
 #: Velero does not restore objects with this label: a restored document would be a new request.
 NOT_TO_BE_MADE_ANEW = {"velero.io/exclude-from-backup": "true"}
+_ONLY_IN_JOB = (
+    "the backup, the login and the servers, which only the Job can reach; to check them from here, use"
+    " --dry-run with --target and --to instead of --kubernetes"
+)
 
 
 class _ClusterToRestore(NamedTuple):
@@ -62,28 +74,38 @@ class _ClusterToRestore(NamedTuple):
 
 
 def restore(
-    manager: ManagerSelection, source: ClusterSelection, choice: RestoreChoice, *, yes: bool, output: str
+    manager: ManagerSelection,
+    source: ClusterSelection,
+    choice: RestoreChoice,
+    *,
+    yes: bool,
+    dry_run: bool,
+    output: str,
 ) -> int:
     """Show what is overwritten, ask, create the document, and follow it. Returns the exit code."""
     check_options()
     check_choice(choice)
     if not source.cluster:
-        raise ConfigurationError(DOING, "no cluster is named", hint="give --cluster NAMESPACE/NAME")
-    if not yes and not is_terminal():
-        hint = "run it on a terminal, or confirm with --yes"
+        raise ConfigurationError(
+            DOING, "--kubernetes requires --cluster", hint="add --cluster NAMESPACE/NAME"
+        )
+    if not (yes or dry_run or is_terminal()):
+        hint = "confirm with --yes, or see what would happen with --dry-run"
         raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
     now = datetime.now(UTC)
     found = _find(manager, source.cluster)
     wanted = document_of(found.document, choice, now, source.target_name)
     document = with_api(manager, lambda api: fit_to_crd(api, found.known, wanted))
     require_manager(manager, found.known, f"restore {found.named}")
+    for line in _in_words(found, document, now):
+        print_message(line)
+    if dry_run:
+        _report_dry_run(document, output)
+        return 0
     with stopped_by_signals() as stop:
-        for line in _in_words(found, document, now):
-            print_message(line)
-        question = f"Type the cluster's name, {found.named}, to go on (anything else ends it):"
-        if not yes and not ask(question, {found.named, found.known.name, "yes"}, stop):
+        if not yes and not ask(question_for(found.named), {found.named, found.known.name, "yes"}, stop):
             doing = f"restore {found.named}"
-            raise ConfigurationError(doing, "it was not confirmed", hint="nothing was changed")
+            raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was changed")
         stop.raise_if_cancelled()
         status = with_api(manager, lambda api: _carry_out(api, document, stop))
     return _report_end(source, found, document, status, output)
@@ -94,7 +116,7 @@ def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
         try:
             return await find_named(api, cluster, print_message)
         except KubernetesMissingError as error:
-            hint = "kubectl get baoc -A shows them"
+            hint = "list the clusters with kubectl get baoc -A"
             raise ConfigurationError(f"restore {cluster}", "there is no such cluster", hint=hint) from error
 
     known = with_api(manager, get)
@@ -142,7 +164,7 @@ def document_of(
     except DocumentError as error:
         problems = error.problems
     if problems:
-        raise _refusal(f"restore {names.namespace}/{names.name} by a Job", problems)
+        raise _refusal(f"restore {names.namespace}/{names.name} in a Job", problems)
     return document
 
 
@@ -179,43 +201,53 @@ def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterat
     spec = document["spec"]
     does = "initialises an empty server of" if spec.get("initialize") else "overwrites everything in"
     yield f"This restore {does} the cluster {found.named}"
-    yield f"with the backup {_backup_in_words(found, spec['source'], now)}"
+    yield pair_in_words("backup", _backup_in_words(found, spec["source"], now))
     if target := spec["source"].get("targetName"):
-        yield f"from the target {target}"
+        yield pair_in_words("target", target)
     for name, value in spec["source"].items():
         if name.startswith("expected"):
-            yield f"which must have {name} {value}"
+            yield pair_in_words("requires", f"{name} {value}")
     if spec.get("initialize"):
         if spec.get("force"):
-            yield "by force: also a backup of a newer version"
-        yield "Its Job verifies the backup first, and changes nothing if any server is initialised."
-        yield "Afterwards the servers need the unseal keys, or the seal, from the time of the backup."
+            yield pair_in_words("force", "accepts a backup from a newer version")
+        yield pair_in_words("unseal keys", "the servers will need the backup's unseal keys, or its seal")
+        yield "The Job verifies the backup first, and changes nothing if any server is initialised."
         return
     if spec.get("force"):
-        yield "by force: also a backup with other keys, which may seal the server, or of a newer version"
+        accepts = "accepts a backup from a newer version, or with other keys, which may seal the server"
+        yield pair_in_words("force", accepts)
     if spec.get("force") and spec.get("acceptOtherKeys"):
-        yield "even if afterwards only other unseal keys than today's open the cluster"
+        yield pair_in_words("unseal keys", "the current keys may no longer unseal the cluster afterwards")
+    takes_safety_backup = spec.get("safetyBackup", True)
+    yield pair_in_words("safety backup", "taken first" if takes_safety_backup else "NONE")
+    if not takes_safety_backup:
+        yield f"warning: {NO_SAFETY_BACKUP}"
     cluster = found.document.spec
     if cluster.connection is not None or cluster.replicas > 1:
         restart = IF_SEVERAL if spec.get("force") else IF_ANY  # another cluster's backup needs force
         yield f"warning: {restart}; without an automatic seal, each must then be unsealed"
-    if spec.get("safetyBackup", True):
-        yield "The old data is backed up first."
+
+
+def _report_dry_run(document: Json, output: str) -> None:
+    """The API server has accepted the document in a dry run of its own. Only a Job can check more."""
+    names = document["metadata"]
+    print_message(NOT_CHECKED + _ONLY_IN_JOB)
+    if output == "json":
+        print_json({"dryRun": True, "document": document, "notChecked": [_ONLY_IN_JOB]})
     else:
-        yield "Nothing is backed up first: there is no way back."
-    yield "Its Job verifies the backup before it contacts the server, and sends it once."
+        write_out(f"the OpenBaoRestore {names['namespace']}/{names['name']} would be created; {DRY_RUN}")
 
 
 def _backup_in_words(found: _ClusterToRestore, source: Mapping[str, Any], now: datetime) -> str:
     if "key" in source:
         return str(source["key"])
     if "before" in source:
-        return f"that is the newest good one until {source['before']}"
+        return f"the newest good backup until {source['before']}"
     good = found.known.read_status().last_successful_backup
     if good is None:
-        return "that is the newest good one; the manager knows of none"
+        return "the newest good backup; the manager knows of none"
     about = f"{good.key}, {size_in_words(good.size)}, {age_in_words(good.time, now)}"
-    return f"that is the newest good one; as the manager knows, {about}"
+    return f"the newest good backup; the manager last saw {about}"
 
 
 # --- the document, from its creation to its end ------------------------------------------------
@@ -225,11 +257,11 @@ async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> 
     namespace, name = document["metadata"]["namespace"], document["metadata"]["name"]
     kind = (document["apiVersion"], RESTORES[1])
     await api.create(kind, namespace, document)
-    print_message(f"the restore {namespace}/{name} is asked for")
+    print_message(f"created the OpenBaoRestore {namespace}/{name}")
     try:
         return await _follow(api, kind, namespace, name, stop)
     except InterruptedRunError as error:
-        print_message(f"it goes on: kubectl -n {namespace} get obrestore {name} -o wide --watch")
+        print_message(f"To follow it, run: kubectl -n {namespace} get obrestore {name} -o wide --watch")
         hint = "the restore continues without this command: do not run it again"
         raise InterruptedRunError(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
 
@@ -244,7 +276,7 @@ async def _follow(
             with suppress(KubernetesUnreachableError):  # the restore continues without this command
                 status = CachedRestore.of(await api.get(kind, namespace, name)).read_status()
         except KubernetesMissingError as error:
-            why = "its document was deleted; the log of its Job has the outcome"
+            why = "the OpenBaoRestore was deleted; its Job's log has the outcome"
             raise RestoreUnknownError(f"follow the restore {namespace}/{name}", why) from error
         words = f"{status.phase}: {as_options(status.message)}" if status.message else ""
         if not words and datetime.now(UTC) - begun > UNSEEN:
@@ -270,14 +302,13 @@ def _report_end(
     if not well:
         print_run_error(reason, for_command(status.message, source))
     elif output != "json":
-        write_out(for_command(status.message.partition(NEXT)[0], source))
-        if action := status.condition(ACTION_REQUIRED):
-            write_out(f"next: {action.message}")
-        if restart := status.condition(RESTART_REQUIRED):
-            write_out(restart.message)
+        for line in next_steps(status):
+            write_out(line)
     for line in (*find_out(status), *way_back(found.document, source, status)):
         print_message(line)
     if well:
+        if output != "json":
+            write_out(result_in_words(status, source))
         return 0
     if complete is not None and complete.status == "Unknown":
         return RestoreUnknownError.exit_code

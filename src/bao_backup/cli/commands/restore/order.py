@@ -23,6 +23,10 @@ class RestoreOrder(ABC):
 
     #: The warnings that a person was shown with the proposal. They are not repeated.
     seen: tuple[str, ...] = ()
+    #: Whether it only checks, and shows what it would do.
+    dry_run: bool = False
+    #: Whether routine steps are shown, too. A Job's log has them all.
+    verbose: bool = True
 
     @property
     def advice(self) -> Advice:

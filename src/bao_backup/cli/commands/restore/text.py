@@ -7,26 +7,49 @@ from datetime import datetime
 
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
-from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import age_in_words, size_in_words, time_in_words
 
-_WIDTH = 16
+_WIDTH = 14
+#: The beginnings of the lines with commands, and of those that say what the first one needs.
+TO_UNDO = "To undo this restore, run: "
+TO_CHECK = "To check which data the servers have, run: "
+UNDOING_NEEDS = "To undo this restore, you need "
 
 
-def proposal_in_words(proposal: Proposal, now: datetime) -> list[str]:
+def proposal_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> list[str]:
     """Describe the current data and the backup that would overwrite it, one fact per line."""
+    leader = proposal.leader
+    name = f" ({leader.cluster_name})" if leader.cluster_name else ""
+    server = f"{leader.address}, version {leader.version or 'unknown'}, {proposal.nodes_in_words}"
+    details = (
+        pair_in_words("cluster id", leader.cluster_id or "unknown"),
+        pair_in_words("server seal", proposal.seal.describe()),
+        pair_in_words("endpoint", proposal.path),
+    )
     return [
-        "This restore overwrites everything in",
-        *(pair_in_words(*pair) for pair in _overwritten(proposal)),
-        *backup_in_words(proposal, now),
+        one_line(f"This restore overwrites everything in {proposal.namespace}/{proposal.name}{name}"),
+        pair_in_words("server", server),
+        *(details if verbose else ()),
+        *backup_in_words(proposal, now, verbose=verbose),
+        pair_in_words("unseal keys", proposal.keys_in_words),
+        pair_in_words("safety backup", proposal.safety or "NONE"),
         *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
-        _first(proposal),
     ]
 
 
-def backup_in_words(proposal: Proposal, now: datetime) -> list[str]:
+def backup_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> Iterator[str]:
     """Describe the backup of a proposal, one fact per line."""
-    return ["with the backup", *(pair_in_words(*pair) for pair in _backup(proposal, now)), *_areas(proposal)]
+    contents, inventory = proposal.contents, proposal.contents.inventory
+    yield pair_in_words("backup", proposal.location)
+    yield pair_in_words("taken", _taken(proposal, now))
+    version = proposal.version or "unknown"
+    size = size_in_words(contents.size)
+    yield pair_in_words("contents", f"{inventory.entries} entries, {size}, version {version}, verified")
+    if verbose:
+        yield from _areas(proposal)
+        yield from (pair_in_words(*pair) for pair in _backup_details(proposal))
+    if inventory.sealed_namespaces:
+        yield pair_in_words("own seals", inventory.sealed_namespaces_in_words)
 
 
 def pair_in_words(name: str, value: str) -> str:
@@ -34,37 +57,22 @@ def pair_in_words(name: str, value: str) -> str:
     return f"  {name:<{_WIDTH}} {one_line(value)}"
 
 
-def _overwritten(proposal: Proposal) -> Iterator[tuple[str, str]]:
-    leader, named = proposal.leader, f"{proposal.namespace}/{proposal.name}"
-    yield "cluster", f"{named} ({leader.cluster_name})" if leader.cluster_name else named
-    yield "cluster id", leader.cluster_id or "unknown"
-    yield "leader", leader.address
-    yield "nodes", proposal.nodes_in_words
-    yield "version", leader.version or "unknown"
-    yield "seal", proposal.seal.describe()
-    yield "unseal keys", proposal.keys_in_words
+def _taken(proposal: Proposal, now: datetime) -> str:
+    taken = proposal.receipt.taken if proposal.receipt else None
+    moment = taken or proposal.stored.modified
+    when = f"{time_in_words(moment)}, {age_in_words(moment, now)}"
+    return when if taken else f"unknown; stored {when}"
 
 
-def _backup(proposal: Proposal, now: datetime) -> Iterator[tuple[str, str]]:
-    contents, receipt = proposal.contents, proposal.receipt
-    yield "key", proposal.location
-    if receipt is not None and receipt.taken is not None:
-        yield "taken", f"{time_in_words(receipt.taken)}, {age_in_words(receipt.taken, now)}"
-    else:
-        modified = proposal.stored.modified
-        yield "taken", f"unknown; stored {time_in_words(modified)}, {age_in_words(modified, now)}"
-    yield "size", f"{size_in_words(contents.size)} ({contents.size} bytes)"
-    yield "sha256", f"{contents.sha256}, verified just now"
-    if receipt is not None:
-        there = receipt.cluster
-        yield "of cluster", f"{there.namespace}/{there.name}, id {there.id or 'unknown'}"
-    yield "version", proposal.version or "unknown"
-    yield "seal", contents.inventory.seal_in_words or "unknown"
-    if contents.inventory.sealed_namespaces:
-        yield "own seals", contents.inventory.sealed_namespaces_in_words
+def _backup_details(proposal: Proposal) -> Iterator[tuple[str, str]]:
+    contents = proposal.contents
+    yield "size", f"{contents.size} bytes, {size_in_words(contents.inventory.size)} of data"
+    yield "sha256", contents.sha256
+    if proposal.receipt is not None:
+        source = proposal.receipt.cluster
+        yield "taken from", f"{source.namespace}/{source.name}, id {source.id or 'unknown'}"
+    yield "backup seal", contents.inventory.seal_in_words or "unknown"
     yield "Raft index", str(contents.meta.index)
-    inventory = contents.inventory
-    yield "holds", f"{inventory.entries} entries, {size_in_words(inventory.size)}"
 
 
 def _areas(proposal: Proposal) -> Iterator[str]:
@@ -74,24 +82,23 @@ def _areas(proposal: Proposal) -> Iterator[str]:
         yield f"  {'':<{_WIDTH}} {area.entries:>{width}} {area.name}, {size_in_words(area.size)}"
 
 
-def _first(proposal: Proposal) -> str:
-    sent = f"then the backup is sent to {proposal.path}"
-    if proposal.safety:
-        return f"First the old data is backed up to {proposal.safety}, {sent}."
-    return (
-        f"The old data is NOT backed up first: there is no way back. The backup is sent to {proposal.path}."
-    )
+def question_for(cluster: str) -> str:
+    """The question before a restore into the cluster "namespace/name"."""
+    return f"Type {cluster} to continue (anything else cancels):"
 
 
-def done_in_words(result: Result, done: CompletedRestore, back: Sequence[str], find_out: str) -> list[str]:
-    """Describe a successful restore, its evidence, the next steps, and the way back. Stale standbys lead."""
-    urgent = 1 if done.stale_standbys else 0
+def done_in_words(done: CompletedRestore, back: Sequence[str], find_out: str, *, verbose: bool) -> list[str]:
+    """The next steps after a successful restore, how to undo it, and last the result."""
+    result = f"{done.key} is restored to {done.namespace}/{done.name}"
+    stale = done.stale_standbys
+    if stale:
+        result += f"; now restart {'every node' if stale.leader else 'the standbys'} as shown above"
     return [
-        *map(one_line, done.next_steps[:urgent]),
-        f"{result.key} is restored: {done.leader.address} leads, and {done.evidence}",
-        *(f"next: {step}" for step in done.next_steps[urgent:]),
-        *[find_out] * urgent,
+        *([one_line(f"{done.leader.address} {done.evidence}")] if verbose else ()),
+        *(f"next: {step}" for step in done.next_steps),
+        *([find_out] if stale else ()),
         *back,
+        one_line(result),
     ]
 
 
@@ -108,5 +115,5 @@ def may_be_new_in_words(
         find_out: the command that finds out whose data the server has.
     """
     named = f" of the cluster {one_line(before)}" if before else ""
-    kept = [f"the old data{named} is in {safety_key}, and the way back restores it"]
+    kept = [f"the old data{named} is in the safety backup {safety_key}"]
     return [f"next: {error.hint}", *(kept if safety_key else []), *back, find_out]

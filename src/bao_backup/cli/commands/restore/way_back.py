@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
+from bao_backup.cli.commands.restore.text import TO_CHECK, TO_UNDO, UNDOING_NEEDS
 from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
@@ -18,7 +19,7 @@ from bao_backup.file_names import PLACEHOLDER, ends_with_command, shown_name
 #: Parameters that are about the restored backup, or about one call alone.
 _NOT_REPEATED = frozenset(
     {"key", "latest", "before", "file", "expect_sha256", "expect_version", "expect_cluster_id"}
-    | {"yes", "output", "result", "verbose", "no_safety_backup", "initialize", "unseal_keys"}
+    | {"yes", "output", "result", "verbose", "no_safety_backup", "initialize", "unseal_keys", "dry_run"}
 )
 #: Parameters that are printed with the values that the restore used: variables may have given them.
 _RESOLVED = frozenset(
@@ -49,13 +50,13 @@ def way_back(
     """
     place, needs = [*_place(source), *_identities(source)], list[str]()
     if is_encrypted(safety_key) and not source.identity_files:
-        needs.append("the way back needs the private key of a recipient: add --identity FILE")
+        needs.append("the private key of a recipient: add --identity FILE")
     which = ["--key", safety_key]
     if settings.trusted_keys and not settings.signing_key and "--config" in place:
         cluster = f"{settings.namespace}/{settings.name}"
         file = safety_key.rpartition("/")[2]
         fetch = format_command(["download", *place, "--cluster", cluster, safety_key, file])
-        needs.append(f"the way back needs the backup in a file, since no trusted key signed it: {fetch}")
+        needs.append(f"the safety backup in a file, because no trusted key signed it: {fetch}")
         which = ["--from", file]
     words = [*which, *place, *_server(choice, settings)]
     words += _options({"--deadline": choice.deadline, "--state": state})
@@ -70,14 +71,12 @@ def way_back(
     words += _other_options()
     if token := choice.token_file or choice.token_variable:
         place_of_token = _file(token) if choice.token_file else token
-        needs.append(f"the way back needs a token that the restored data knows: put it into {place_of_token}")
+        needs.append(f"a token that is valid after the restore: put it in {place_of_token}")
     elif choice.token_helper:
-        needs.append("the way back needs a token that the restored data knows: give it to bao login")
+        needs.append("a token that is valid after the restore: get one with bao login")
     if any(map(ends_with_command, words)):
-        needs.append(
-            f"the way back needs each secret that came from a pipe again: give it in place of {PLACEHOLDER}"
-        )
-    return [*needs, f"the way back: {_command(words)}"]
+        needs.append(f"each secret that came from a pipe again: pass it in place of {PLACEHOLDER}")
+    return [*(UNDOING_NEEDS + need for need in needs), TO_UNDO + _command(words)]
 
 
 def find_out(
@@ -96,7 +95,7 @@ def find_out(
     words = [*which, *_options({"--former": former}), *_place(source), *_server(choice, settings)]
     words += [*_trusted_keys(source), *_identities(source), *_options({"--deadline": choice.deadline})]
     words += ["--follow-leader"] * choice.follow_leader
-    return f"find out: {_command(['--find-out', *words, *_other_options()])}"
+    return TO_CHECK + _command(["--find-out", *words, *_other_options()])
 
 
 def _other_options() -> list[str]:

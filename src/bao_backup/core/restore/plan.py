@@ -1,0 +1,81 @@
+"""The outcome of a dry run: what the restore would do."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.errors.restore import RestoreRefusedError
+from bao_backup.core.restore.initialization import InitProposal
+from bao_backup.core.restore.outcome import explain_refusal
+from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.values import Moment, Value
+
+DRY_RUN = "this is a dry run: nothing was changed"
+
+
+class RestorePlan(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The facts of a proposal for scripts, besides those in the result."""
+
+    cluster: str
+    #: The location of the backup: "s3://bucket/key".
+    backup: str
+    #: None for a backup without a receipt.
+    taken: Moment | None
+    #: The server that would receive the snapshot.
+    server: str
+    #: Whether that server would be initialised, and the new servers that would join it.
+    initialize: bool
+    joining: tuple[str, ...]
+    force: bool
+    #: The folder of the safety backup. Empty without one.
+    safety_backup: str
+    #: Which keys open the server afterwards, for people.
+    unseal_keys: str
+
+
+def plan_of(proposal: Proposal) -> RestorePlan:
+    """The facts of the proposal."""
+    new = proposal.new_nodes if isinstance(proposal, InitProposal) else ()
+    return RestorePlan(
+        cluster=f"{proposal.namespace}/{proposal.name}",
+        backup=proposal.location,
+        taken=proposal.receipt.taken if proposal.receipt else None,
+        server=proposal.leader.address,
+        initialize=bool(new),
+        joining=tuple(node.address for node in new[1:]),
+        force=proposal.force,
+        safety_backup=proposal.safety,
+        unseal_keys=proposal.keys_in_words,
+    )
+
+
+def planned(proposal: Proposal, started: datetime, finished: datetime) -> Result:
+    """The result of a dry run that found no obstacle."""
+    key = proposal.stored.key
+    return Result(
+        outcome=Outcome.SUCCEEDED,
+        reason="RestorePlanned",
+        message=f"{key} would be restored to {proposal.namespace}/{proposal.name}; {DRY_RUN}",
+        exit_code=0,
+        key=key,
+        size=proposal.contents.size,
+        sha256=proposal.contents.sha256,
+        started=started,
+        finished=finished,
+        trigger=Trigger.MANUAL,
+        raft_index=proposal.contents.meta.index,
+        raft_term=proposal.contents.meta.term,
+        server_version=proposal.leader.version,
+        cluster_id=proposal.leader.cluster_id,
+        warnings=proposal.warnings,
+    )
+
+
+def check_accepted(proposal: Proposal) -> None:
+    """Raise the error that the real restore would get from the server, if that is certain."""
+    if proposal.will_be_refused:
+        doing = f"restore {proposal.location} to {proposal.leader.address}"
+        why = "the server would refuse the snapshot, which was sealed with other keys"
+        raise explain_refusal(RestoreRefusedError(doing, why), proposal.contents.inventory)

@@ -1,0 +1,28 @@
+"""The stores of a dry run."""
+
+from __future__ import annotations
+
+from typing import Any, NoReturn, cast
+
+from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.ports import Store
+
+#: What a dry run may use. `now` is not among them: it may write an object to learn the store's time.
+_READS = frozenset({"location", "conditional", "get", "head", "list", "list_tiers", "describe"})
+
+
+class _ReadOnlyStore:
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    def __getattr__(self, name: str) -> Any:
+        member = getattr(self._store, name)
+        return member if name in _READS else self._refuse
+
+    def _refuse(self, *_arguments: object, **_options: object) -> NoReturn:
+        raise StorageDeniedError(f"write to {self._store.location}", "a dry run writes nothing")
+
+
+def read_only(store: Store) -> Store:
+    """The store, with each write refused. Even a read would write otherwise: it records damage."""
+    return cast("Store", _ReadOnlyStore(store))

@@ -1,0 +1,96 @@
+"""`restore --dry-run` does every check of the restore, and changes nothing."""
+
+import pytest
+from tests.cli.commands.restore.world import NEW
+
+from bao_backup import api
+from bao_backup.adapters.devserver import DevelopmentCluster
+
+
+def everything(site):
+    """All files of the world, the server's data and tokens, and the number of snapshots that it received."""
+    files = {path: path.read_bytes() for path in site.world.folder.rglob("*") if path.is_file()}
+    return files, site.data, set(site.cluster.tokens), site.cluster.submissions
+
+
+def become_another_cluster(site):
+    """The server gets other keys and another id."""
+    site.cluster.barrier, site.cluster.id = DevelopmentCluster().barrier, DevelopmentCluster().id
+
+
+def damage(site):
+    """Flip one bit of the backup."""
+    body = bytearray((site.world.target / site.key).read_bytes())
+    body[len(body) // 2] ^= 1
+    (site.world.target / site.key).write_bytes(body)
+
+
+@pytest.mark.parametrize("words", [(), ("--yes",), ("--force",), ("--no-safety-backup",)])
+def test_it_shows_what_the_restore_shows_and_changes_nothing(site, words):
+    """It needs neither a terminal nor --yes."""
+    before = everything(site)
+    dry = site.command("restore", "latest", "--dry-run", *words)
+    assert (dry.code, everything(site)) == (0, before), dry.err
+    assert (
+        dry.out == f"{site.key} would be restored to default/prod; this is a dry run: nothing was changed\n"
+    )
+    real = site.command("restore", "latest", "--yes", *words).err.splitlines()
+    assert [line for line in dry.err.splitlines() if line not in real and " taken " not in line] == []
+
+
+@pytest.mark.parametrize(
+    ("prepare", "words", "reason"),
+    [
+        (lambda site: site.login("backup"), (), "RestoreDenied"),
+        (become_another_cluster, (), "RestoreRefused"),
+        (damage, (), None),
+        (None, ("--expect-version", "1.0.0"), "BackupUnexpected"),
+        (None, ("--init",), "AlreadyInitialized"),
+    ],
+)
+def test_it_is_refused_as_the_restore_is(site, prepare, words, reason):
+    """Not even the damage that it finds is recorded."""
+    if prepare:
+        prepare(site)
+    before = everything(site)
+    dry = site.command("restore", "latest", "--dry-run", "--json", *words)
+    assert everything(site) == before
+    assert (dry.json["dryRun"], dry.json["plan"], dry.json["outcome"]) == (True, None, "Failed")
+    real = site.command("restore", "latest", "--yes", "--json", *words)
+    assert (dry.code, dry.json["reason"]) == (real.code, reason or real.json["reason"])
+    assert dry.code != 0
+
+
+def test_json_has_the_plan_and_the_warnings(site):
+    """Of a forced restore that would seal the server."""
+    become_another_cluster(site)
+    dry = site.command("restore", "latest", "--dry-run", "--force", "--json")
+    assert (dry.code, dry.json["reason"], dry.json["key"]) == (0, "RestorePlanned", site.key)
+    plan = dry.json["plan"]
+    assert (plan["server"], plan["force"], plan["initialize"]) == (site.server.address, True, False)
+    assert plan["safetyBackup"] == f"file://{site.world.target}/default/prod"
+    shown = [line.removeprefix("warning: ") for line in dry.err.splitlines() if line.startswith("warning: ")]
+    assert dry.json["warnings"] == shown != []
+
+
+@pytest.mark.parametrize("words", [("--find-out",), ("--result", "result.json")])
+def test_options_that_contradict_it(site, words):
+    """Neither is ignored."""
+    refused = site.command("restore", "latest", "--dry-run", *words)
+    assert (refused.code, words[0] in refused.complaint) == (1, True)
+
+
+def test_a_job_does_not_ignore_it(site, monkeypatch):
+    """It would restore."""
+    monkeypatch.setenv("RESTORE_CONFIG", "{}")
+    refused = site.command("restore", "--dry-run", config=None)
+    assert (refused.code, "--dry-run would be ignored" in refused.complaint) == (1, True)
+
+
+def test_the_api_plans_a_restore(site):
+    """It returns the proposal."""
+    server = api.Server([site.server.address], token_file=site.token())
+    before = everything(site)
+    proposal = api.open_catalogue(site.world.target.as_uri(), "default/prod").plan_restore("latest", server)
+    assert (proposal.stored.key, everything(site)) == (site.key, before)
+    assert site.data == {"x": NEW, "y": NEW}
