@@ -44,7 +44,7 @@ TASKS = {
         "pin": ("catalog.pin", "Protect a backup from retention."),
         "unpin": ("catalog.pin", "Let retention delete a pinned backup again."),
         "accept": ("catalog.accept", "Accept a backup that has shrunk, so that retention resumes."),
-        "discard": ("catalog.discard", "Remove a damaged or lost backup."),
+        "discard": ("catalog.discard", "Delete a damaged, lost or safety backup."),
         "copy": ("catalog.copy", "Copy backups to a secondary target."),
         "reseal": ("barrier.reseal", "Copy a backup under new unseal keys."),
     },

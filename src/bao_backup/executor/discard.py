@@ -1,13 +1,17 @@
-"""The work of `discard`: a mark proves nothing, so the check that failed is repeated before a backup goes."""
+"""The work of `discard`: a mark proves nothing, so the check that failed is repeated before a backup goes.
+
+Safety backups and break-glass copies need no fault: retention never deletes them, so this is their only way.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from typing import NamedTuple
 
 from bao_backup import __version__
 from bao_backup.core.catalog.evidence import DiscardedBackup
-from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, is_encrypted
 from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
@@ -29,6 +33,20 @@ from bao_backup.flows.transfer.age import AGE_MAGIC
 _OF_KEYS = (ArchiveForgedError, RecordsUnreadableError)
 #: Evidence against the backup itself. Every other error means that it was not checked.
 _BAD = (*WRONG_BYTES, *_OF_KEYS, DrillFailedError)
+#: The `damage` in the trace of a backup that was discarded without a fault.
+NOT_NEEDED = "NotNeeded"
+#: The classes that retention never deletes -> what a person should know before discarding one.
+_NEVER_PRUNED = {
+    PRE_RESTORE_KIND: "a safety backup, which is needed to undo its restore",
+    BREAK_GLASS_KIND: "a break-glass copy",
+}
+
+
+class DiscardCause(NamedTuple):
+    """Why a backup may be discarded: the reason of an error or `NOT_NEEDED`, and its text."""
+
+    reason: str
+    why: str
 
 
 def discard_backup(
@@ -37,11 +55,11 @@ def discard_backup(
     context: RunContext,
     *,
     order_of: Callable[[SnapshotSource], drill.DrillOrder],
-    confirm: Callable[[str, BaoBackupError], None],
+    confirm: Callable[[str, DiscardCause], None],
     by: str,
     reason: str,
 ) -> tuple[str, DiscardedBackup]:
-    """Remove the backup if it is bad or lost. Returns its key, and the trace.
+    """Remove the backup if it is bad or lost, or if retention never would. Returns its key and the trace.
 
     Args:
         selected: the cluster's backups.
@@ -57,16 +75,20 @@ def discard_backup(
     refuse_if_held(backup, selected.backups(), receipt, context.clock.now())
     body = find_body(store, key)
     fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "its body is gone")
-    if body is not None:
-        fault = _fault_of(SnapshotSource(store, body, context, receipt, selected.recorder), order_of)
-    confirm(key, fault)
+    if body is not None and backup.kind in _NEVER_PRUNED:
+        cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED[backup.kind])
+    else:
+        if body is not None:
+            fault = _fault_of(SnapshotSource(store, body, context, receipt, selected.recorder), order_of)
+        cause = DiscardCause(fault.reason, fault.why)
+    confirm(key, cause)
     context.cancellation.raise_if_cancelled()
     trace = DiscardedBackup(
         time=context.clock.now(),
         by=by,
         reason=reason,
-        damage=fault.reason,
-        message=fault.why,
+        damage=cause.reason,
+        message=cause.why,
         tool=f"bao-backup {__version__}",
     )
     discard(
@@ -112,5 +134,6 @@ def _fault_of(
     if marked is not None and (stays := damage_inside(source)):
         why = f"no check here confirms that it is bad ({stays.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
-    hint = f"only retention deletes good backups; a wrong mark ends with {source.command('verify', key)}"
+    verify = source.command("verify", key)
+    hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify}'
     raise ConfigurationError(doing, "it is good: it passed the check", hint=hint)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from tests.core.catalog.test_receipt import genuine
 from tests.core.snapshot.archives import GENUINE, prove
 
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.restore import (
     BackupUnexpectedError,
@@ -24,6 +25,7 @@ from bao_backup.core.restore.compatibility import (
     compare_clusters,
     compare_keys,
     compare_members,
+    compare_safety_backup,
     compare_seals,
     compare_versions,
     may_be_of_other_nodes,
@@ -281,6 +283,21 @@ def test_whether_a_backup_is_from_other_nodes(receipt, leader, members, keys, ot
 def test_nodes_of_a_source_that_lives_turn_others_away(members, warned: bool) -> None:
     """Only a cluster that is known to be one node is safe from that."""
     assert [OWN[0] in warning for warning in compare_members(CONTENTS, members)] == [True] * warned
+
+
+@pytest.mark.parametrize(
+    ("trigger", "members", "warned"),
+    [
+        (Trigger.PRE_RESTORE, ("elsewhere:8201",), True),
+        (Trigger.PRE_RESTORE, OWN, False),
+        (Trigger.PRE_RESTORE, None, False),
+        (Trigger.SCHEDULED, ("elsewhere:8201",), False),
+    ],
+)
+def test_a_safety_backup_of_other_servers(trigger, members, warned):
+    """That of a restored copy differs from the cluster's own only in its nodes."""
+    warnings = compare_safety_backup(CONTENTS, replace(RECEIPT, trigger=trigger), members)
+    assert [OWN[0] in warning for warning in warnings] == [True] * warned
 
 
 # --- rights -------------------------------------------------------------------------------------

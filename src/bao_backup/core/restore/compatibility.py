@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.restore import (
     BackupUnexpectedError,
@@ -14,7 +15,7 @@ from bao_backup.core.errors.restore import (
 from bao_backup.core.products import product_of_version
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader
-from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
+from bao_backup.core.snapshot.contents import Contents, Inventory, Seal, Server
 from bao_backup.core.snapshot.inventory import version_order
 
 #: In seconds. By default, a server reads a request for 30 s (docs/decisions/0011-how-a-restore-ends.md).
@@ -214,9 +215,8 @@ def may_be_of_other_nodes(
         members: the Raft addresses of the server. None if they are unknown.
         server_keys: the key generation of the server's data. Empty if it is unknown.
     """
-    theirs = {server.address for server in contents.meta.servers}
     # A restored copy has the id and the keys of its source, but nodes of its own.
-    if is_foreign(receipt, leader) or (members and theirs and theirs.isdisjoint(members)):
+    if is_foreign(receipt, leader) or is_from_other_servers(contents.meta.servers, members):
         return True
     if receipt is not None and receipt.cluster.id and leader.cluster_id:
         return False
@@ -237,6 +237,26 @@ def compare_members(contents: Contents, members: Sequence[str] | None) -> tuple[
         " that reaches one of them may be removed from its cluster for good"
     )
     return (warning,)
+
+
+def is_from_other_servers(servers: Sequence[Server], members: Sequence[str] | None) -> bool:
+    """Whether the nodes in a snapshot are known to be none of the server's Raft `members`."""
+    addresses = {server.address for server in servers}
+    return bool(members and addresses and addresses.isdisjoint(members))
+
+
+def compare_safety_backup(
+    contents: Contents, receipt: Receipt | None, members: Sequence[str] | None
+) -> tuple[str, ...]:
+    """A warning about the safety backup of a restore into other servers.
+
+    It is in the cluster's own folder, and that of a restored copy even has the cluster's id and keys.
+    """
+    is_safety = receipt is not None and receipt.trigger is Trigger.PRE_RESTORE
+    if not (is_safety and is_from_other_servers(contents.meta.servers, members)):
+        return ()
+    named = ", ".join(server.address for server in contents.meta.servers)
+    return (f"this safety backup was taken from other servers ({named}): it does not undo a restore here",)
 
 
 def is_foreign(receipt: Receipt | None, leader: Leader) -> bool:

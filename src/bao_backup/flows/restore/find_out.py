@@ -6,7 +6,7 @@ Changes nothing but the login, which is obtained and revoked.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import cache, partial
+from functools import cache
 
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.listing import catalogue
@@ -16,6 +16,7 @@ from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknow
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.neighbours import describe_likeness
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standby_check import Freshness, NodeCheck, Undone
@@ -30,6 +31,7 @@ from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordCompari
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.catalog.read import Readable
+from bao_backup.flows.catalog.source import find_receipt
 from bao_backup.flows.restore.compare import StoredSnapshot, compare_stored, compare_with_server
 from bao_backup.flows.restore.neighbours import Neighbours, Rival, time_of
 from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
@@ -116,7 +118,7 @@ def find_out(
     def check() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
         leader = bao.find_leader()
         server.login.ensure(leader)
-        undone = cache(partial(_find_undone, backup, before, source, stored.key, context))
+        undone = cache(lambda: _find_undone(backup, before, source, stored.key, bao.members(leader), context))
         if standbys_serve_reads(leader):
             nodes = check_nodes(bao, leader, undone, context.cancellation)
         else:
@@ -153,20 +155,32 @@ def find_out(
 
 
 def _find_undone(
-    backup: StoredSnapshot, before: StoredSnapshot | None, store: Readable, key: str, context: RunContext
+    backup: StoredSnapshot,
+    before: StoredSnapshot | None,
+    store: Readable,
+    key: str,
+    members: Sequence[str] | None,
+    context: RunContext,
 ) -> Undone | None:
-    """What the restore changed, by the given safety backup or else the newest one. None without one."""
+    """What the restore changed, by the given safety backup or these servers' newest. None without one."""
     try:
         if before is None and store.location:
             prefix = key.rpartition("/")[0]
             backups = catalogue(store.list(prefix), prefix)
-            newest = next((each for each in backups if each.kind == PRE_RESTORE_KIND), None)
+            safety = (backup for backup in backups if backup.kind == PRE_RESTORE_KIND)
+            newest = next((one for one in safety if not _is_of_others(store, one.key, members)), None)
             if newest is not None and newest.key != key:
                 before = StoredSnapshot(store, store.head(newest.key), context.identities)
         return compare_stored(before, backup, context.cancellation) if before else None
     except (StorageError, VerificationError, IdentityError) as error:
         context.reporter.report(f"the safety backup cannot be read: {error.summary}")
         return None
+
+
+def _is_of_others(store: Readable, key: str, members: Sequence[str] | None) -> bool:
+    """A restore with --to leaves the safety backup of those servers in the cluster's folder."""
+    receipt = find_receipt(store, key)
+    return receipt is not None and is_from_other_servers(receipt.snapshot.servers, members)
 
 
 def _to_restart(

@@ -15,6 +15,7 @@ from bao_backup.core.catalog.names import named_statements
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import ObjectExistsError
+from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.snapshot.inventory_change import AreaChange, lost_areas, lost_since, outermost
 from bao_backup.core.text import count_in_words
@@ -49,9 +50,11 @@ def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str
         return ""
     name = newest.backup.key.rpartition("/")[2]
     lost = count_in_words(sum(area.lost for area in areas), "record")
+    is_elsewhere = is_from_other_servers(newest.receipt.snapshot.servers, proposal.members)
+    condition = ", if that is taken from these servers" if is_elsewhere else ""
     return (
         f"the restored data lacks {lost} that the newest backup {name} holds, "
-        "so expect the finding InventoryDropped with the cluster's next backup; "
+        f"so expect the finding InventoryDropped with the cluster's next backup{condition}; "
         "retention then keeps all older backups until you accept that one"
     )
 

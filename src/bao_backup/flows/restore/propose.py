@@ -7,6 +7,7 @@ from bao_backup.core.restore.compatibility import (
     compare_clusters,
     compare_keys,
     compare_members,
+    compare_safety_backup,
     compare_seals,
     compare_versions,
     is_foreign,
@@ -99,6 +100,7 @@ def propose(
     )
     if of_other_nodes:
         warnings += compare_members(backup.contents, members)
+    warnings += compare_safety_backup(backup.contents, backup.receipt, members)
     warnings += absent_nodes(nodes)
     return Proposal(
         namespace=settings.namespace,

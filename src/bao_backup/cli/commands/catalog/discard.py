@@ -18,9 +18,9 @@ from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.snapshot import NamedSnapshot
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.executor.discard import discard_backup
+from bao_backup.executor.discard import NOT_NEEDED, DiscardCause, discard_backup
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.confirm import ask, is_terminal
 from bao_backup.terminal.output import output_option, print_result, quiet_option
@@ -58,10 +58,11 @@ def discard_command(  # noqa: PLR0913 - one for each option
     quiet: bool,
     key_details: dict[str, Any] | None = None,
 ) -> None:
-    """Remove the damaged or lost backup KEY from one target. report shows who did it, and why.
+    """Delete a damaged or lost backup, or a safety backup, from one target.
 
-    The check that failed is repeated first: a reading, prove (give the keys), or a drill. A backup that is
-    good, pinned, held or locked stays.
+    For a damaged backup, the failed check is repeated first: verify, prove (give the keys), or a drill. Good
+    backups are refused, except safety backups and break-glass copies, which retention never deletes. Pinned,
+    held and locked backups are always refused. report shows who discarded a backup, and why.
     """
     selected, options = (
         select_backups(source),
@@ -69,19 +70,23 @@ def discard_command(  # noqa: PLR0913 - one for each option
     )
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
 
-        def confirm(found: str, fault: BaoBackupError) -> None:
+        def confirm(found: str, fault: DiscardCause) -> None:
             doing = f"discard {found}"
-            if repair := selected.describe_repair(found):
+            if fault.reason != NOT_NEEDED and (repair := selected.describe_repair(found)):
                 reporter.report(f"warning: {found} need not be discarded: {repair}")
             if yes:
                 return
             if not is_terminal():
-                why = f"it is bad ({fault.why}), but there is no terminal to ask for confirmation"
-                raise ConfigurationError(doing, why, hint="use --yes")
-            question = f"{found}: {fault.why}\nDelete it from {selected.target.location} for good? (yes/no)"
+                why = f"there is no terminal to ask for confirmation ({fault.why})"
+                raise ConfigurationError(doing, why, hint="confirm with --yes")
+            question = (
+                f"{found}: {fault.why}\nDelete it from {selected.target.location} permanently? (yes/no)"
+            )
             with reporter.aside():
                 if not ask(question, {"yes", "y"}, stop):
-                    raise ConfigurationError(doing, "it was not confirmed", hint="nothing was deleted")
+                    raise ConfigurationError(
+                        doing, "the deletion was not confirmed", hint="nothing was deleted"
+                    )
 
         gone, trace = discard_backup(
             selected,
@@ -94,5 +99,7 @@ def discard_command(  # noqa: PLR0913 - one for each option
             by=current_user(),
             reason=one_line(reason),
         )
-    text = f"{gone}\ndiscarded ({trace.message}); its finding ends after the next backup or scrub"
+    text = f"{gone}\ndiscarded"
+    if trace.damage != NOT_NEEDED:
+        text += f" ({trace.message}); its finding ends after the next backup or scrub"
     print_result(output, text, {"key": gone, "damage": trace.damage, "message": trace.message})

@@ -1,0 +1,30 @@
+"""What becomes of safety backups: those of the cluster, and those of a trial restore into other servers."""
+
+from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+
+
+def test_discard_deletes_a_safety_backup_and_no_other(site):
+    """Retention never would. It needs a confirmation, and the report shows who did it."""
+    assert site.command("restore", "latest", "--yes").code == 0
+    (safety,) = site.safety_keys()
+    unconfirmed = site.command("discard", safety)
+    assert (unconfirmed.code, "needed to undo its restore" in unconfirmed.complaint) == (1, True)
+    assert (site.command("discard", site.key, "--yes").code, site.safety_keys()) == (1, [safety])
+    assert site.command("discard", safety, "--yes", "--reason", "the restore was right").code == 0
+    assert [name for name in site.world.files() if name.startswith(safety)] == []
+    (trace,) = site.command("report", "--json").json["releases"]
+    assert (trace["backup"], trace["reason"]) == (safety, "the restore was right")
+
+
+def test_that_of_a_trial_restore_is_not_taken_for_the_clusters_data(site):
+    """It is in the cluster's folder, but neither `latest` nor the next backup's predecessor."""
+    with DevelopmentServer(DevelopmentCluster()) as other:
+        token = site.world.folder / "other-token"
+        token.write_text(other.cluster.root_token)
+        site.command(
+            "restore", "latest", "--yes", "--force", "--to", other.address, "--token-file", str(token)
+        )
+    assert len(site.safety_keys()) == 1
+    assert site.command("restore", "latest", "--dry-run", "--json").json["key"] == site.key
+    result = site.command("backup", "--json").json
+    assert (result["warnings"], result["shrunk"], result["forked"]) == ([], "", "")
