@@ -46,7 +46,7 @@ def test_a_long_list_into_head(world: World) -> None:
         world.add(day, proven=False, body=b"")
     process = start("list", "--config", str(world.config))
     assert process.stdout is not None
-    assert process.stdout.readline().startswith("TAKEN")
+    assert process.stdout.readline().startswith("ID")
     process.stdout.close()
     assert finish(process).code == 0
 
@@ -149,12 +149,12 @@ def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:
 
 @pytest.mark.parametrize("columns", [40, 80, 300])
 def test_nothing_is_cut_however_narrow_the_terminal(world: World, columns: int) -> None:
-    """A key can be copied into a command: whole where it fits, and else as its short id."""
+    """The ID can be copied into a command. The key is shown where it fits."""
     key = world.add(0)
     code, shown = on_terminal(columns, "list", "--config", str(world.config))
     assert code == 0
-    copied = shown.splitlines()[1].split()[-1]
-    assert copied == (key if columns > len(key) else key.removesuffix(".snap")[-8:])
+    copied = shown.splitlines()[1].split()[0]
+    assert (copied, key in shown) == (key.removesuffix(".snap")[-8:], columns == 300)
     assert key in finish(start("show", "--config", str(world.config), copied)).out
     assert "STATE" in shown
     assert "…" not in shown

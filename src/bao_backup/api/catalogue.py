@@ -30,6 +30,7 @@ from bao_backup.core.catalog.retention import Plan as RetentionPlan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
 from bao_backup.core.catalog.selection import ORDINARY, Selection
+from bao_backup.core.catalog.spellings import key_in
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.documents.recipient_lists import read_recipients
 from bao_backup.core.documents.signing import TrustedKey
@@ -117,7 +118,7 @@ class Catalogue:
         return catalogue(self._store.list(self._location.prefix), self._location.prefix)
 
     def find(self, key: str = "latest", *, progress: OnProgress | None = None) -> StoredBackup:
-        """The backup that `key` names: a full key, a part of one, or "latest" for the newest good backup."""
+        """The backup that `key` names: an ID or its start, a key, a URL, or "latest"."""
         with operation(progress) as context:
             return self._find(key, context, SelectedBackups.find).current.backup
 
@@ -262,7 +263,7 @@ class Catalogue:
         """Restore a backup into a cluster. Everything in that cluster is overwritten.
 
         Args:
-            key: a full key, a part of it, or "latest".
+            key: an ID or its start, a key, a URL, or "latest".
             server: the cluster that is overwritten.
             confirm: gets the verified backup and what it would overwrite. Unless it returns True, nothing is
                 changed.
@@ -304,7 +305,7 @@ class Catalogue:
         """Restore a backup into new servers, none of which is initialised. It needs no login.
 
         Args:
-            key: a full key, a part of it, or "latest".
+            key: an ID or its start, a key, a URL, or "latest".
             server: the new servers. The first one that answers gets the backup, and the others join it.
             confirm: gets the verified backup and the servers. Unless it returns True, nothing is changed.
             unseal_keys: a file or a folder with the keys from the time of the backup. Without it, a server
@@ -372,7 +373,7 @@ class Catalogue:
             return BackupChoice(key=found.key)
         if key == LATEST:
             return BackupChoice(latest=True)
-        return BackupChoice(key=key if "/" in key else f"{self._location.prefix}/{key}")
+        return BackupChoice(key=key_in(self._location.prefix, key))
 
     def _selected(self) -> SelectedBackups:
         target = OpenTarget(self._store, self._location.target, self._location.credentials)

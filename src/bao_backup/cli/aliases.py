@@ -21,7 +21,10 @@ JSON, LATEST = "--json", "--latest"
 #: The parameters of arguments that name a backup.
 _BACKUP_ARGUMENTS = frozenset({"key", "what", "old", "new", "first", "second"})
 #: A short ID, the start of a backup's name, or a key. Any other word may be a secret that lost its option.
-_BACKUP_NAME = re.compile(r"[0-9a-f]{1,8}|(pre-[a-z]+-)?\d{4}-\d\d[\w-]*|.*\.snap(\.age)?")
+_BACKUP_NAME = re.compile(
+    r"(break-glass-)?[0-9a-fA-F]{1,8}|(pre-[a-z]+-|break-glass-)?\d{4}-\d\d[\w: -]*"
+    r"|.*\.snap(\.age)?([\w.-]*\.json)?/?(\?.*)?"
+)
 
 #: For the help of the program.
 SUMMARY = """\

@@ -168,8 +168,10 @@ def print_table(
     """Print a table on standard output. On a terminal it is coloured, and fitted as `table.Layout` describes.
 
     In a pipe or a file, all columns are printed, and each row is one line.
+    Without rows nothing is printed: the caller says in a sentence why there are none.
     """
-    write_out(format_table(columns, rows, Layout(right, text, optional), terminal_width()))
+    if rows := list(rows):
+        write_out(format_table(columns, rows, Layout(right, text, optional), terminal_width()))
 
 
 def terminal_width() -> int | None:

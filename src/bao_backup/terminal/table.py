@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
@@ -10,6 +9,7 @@ from typing import NamedTuple
 import click
 
 from bao_backup.core.catalog.levels import Level
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.errors.base import one_line
 
 GAP = "  "
@@ -28,8 +28,6 @@ COLOURS = {
     "vanished": _BAD,
     **dict.fromkeys(("Pending", "Validating", "Running", "Adopted", "Skipped"), _NEUTRAL),
 }
-#: A backup's key or name, and its short id. Commands accept the id in place of the key.
-_KEY = re.compile(r"\S*Z-([0-9a-f]{8})\.snap(?:\.age)?")
 SHORTENED = "Keys are short ids here. Add `| cat` to see them whole."
 
 
@@ -63,8 +61,7 @@ def format_table(
 
 
 def _shorten(cell: str) -> str:
-    key = _KEY.fullmatch(cell)
-    return key[1] if key else cell
+    return cell if " " in cell else short_name(cell)
 
 
 def _as_table(columns: Sequence[str], rows: list[dict[str, str]], layout: Layout, width: int | None) -> str:

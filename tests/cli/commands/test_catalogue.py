@@ -14,11 +14,11 @@ from bao_backup.core.catalog.names import receipt_key
 
 
 def test_no_backups(command: Command, world: World) -> None:
-    """The output has the columns, and says that there are no backups."""
+    """A sentence says that there are no backups."""
     answer = command("list")
     assert answer.code == 0
-    assert answer.out.split() == ["TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY"]
-    assert answer.err == f"0 backups in file://{world.target}/default/prod, 0 B\n"
+    assert answer.out == ""
+    assert answer.err == f"no backups found in file://{world.target}/default/prod\n"
 
 
 def test_one_backup(command: Command, world: World) -> None:
@@ -27,7 +27,7 @@ def test_one_backup(command: Command, world: World) -> None:
     answer = command("list")
     assert answer.err.startswith("1 backup in ")
     (row,) = answer.out.splitlines()[1:]
-    assert row.startswith("2026-11-01 02:00:00Z")
+    assert row.startswith(f"{key[-13:-5]}  2026-11-01 02:00:00Z")
     assert row.endswith(f" B  stored  -      {key}")
 
 
@@ -125,7 +125,7 @@ def test_show_finds_a_backup_by(command: Command, world: World, name: str) -> No
     assert told["taken"] == "2026-11-02 02:00:00Z"
     assert told["duration"] == "1m 12s"
     assert told["seal"] == "shamir, 1 of 1 shares"
-    assert told["verified"] == "size and ETag compared at 2026-11-02 02:00:00Z"
+    assert told["stored"] == "size and ETag compared at 2026-11-02 02:00:00Z"
 
 
 def test_show_as_json_is_the_receipt(command: Command, world: World) -> None:
@@ -158,7 +158,7 @@ def test_show_of_an_unproven_one(command: Command, world: World) -> None:
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")
-    assert f"bao-backup verify {name} --config {world.config} verifies it" in answer.complaint
+    assert {"verify", name[-13:-5], str(world.config)} <= set(answer.complaint.split())
 
 
 def test_a_receipt_that_is_none(command: Command, world: World) -> None:

@@ -50,7 +50,7 @@ def test_fish_completes(command: Command, tmp_path: Path) -> None:
         timeout=60,
         check=True,
     )
-    assert done.stdout.startswith("download\tDownload the backup")
+    assert done.stdout.startswith("download\tDownload a backup")
 
 
 @pytest.mark.parametrize(

@@ -154,5 +154,5 @@ def test_copy_and_list_say_what_they_leave_out(command, world, second):
     world.add(1, proven=False)
     world.add(5)
     assert "skipped: 1 unusable backup" in command("copy", "--into", second.as_uri()).err
-    assert "the options leave out 2 backups" in command("list", "--since", "2026-11-04").err
+    assert "the filters exclude 2 backups" in command("list", "--since", "2026-11-04").err
     assert "leave out" not in command("list").err

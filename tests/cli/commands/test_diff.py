@@ -27,7 +27,7 @@ def test_two_stored_ones(command: Command, world: World) -> None:
     (row,) = (line.split() for line in answer.out.splitlines() if line.startswith("logical/"))
     assert row[1:3] == ["0", "gone"]
     assert "1 area changed" in answer.err
-    assert f"warning: {old} has another size than its receipt" in answer.err
+    assert f"warning: the size of {old} differs from its receipt" in answer.err
     told = command("diff", old, new, "--output", "json").json
     (area,) = told["areas"]
     assert (area["entriesBefore"], area["entriesAfter"]) == (40, 0)
@@ -60,5 +60,5 @@ def test_one_without_a_receipt(command: Command, world: World) -> None:
 def test_it_names_the_backups_that_it_did_not_read(command, world):
     """So "no difference" is not taken for a check of their bytes."""
     proven, unproven = world.add(0), world.add(1, proven=False)
-    assert f"only the receipt of {proven.rpartition('/')[2]} is read" in command("diff", proven, unproven).err
+    assert f"only the receipt of {proven[-13:-5]} was read" in command("diff", proven, unproven).err
     assert "receipt" not in command("diff", str(GENUINE), str(GENUINE)).err

@@ -171,7 +171,7 @@ def test_a_lost_backup_is_pinned_after_the_printed_repair(command, world, key):
     """Its receipt is still there."""
     (world.target / key).unlink()
     refused = command("pin", key)
-    assert (refused.code, "its receipt is there, the backup is not" in refused.err) == (1, True)
+    assert (refused.code, "only its receipt is left" in refused.err) == (1, True)
     assert command(*printed(refused.err)).code == 0
     assert command("pin", key).code == 0
 
@@ -271,7 +271,7 @@ def test_a_hung_target_that_decides_nothing_is_not_awaited(command, world, hung)
     (world.target / key).unlink()
     answer = command("inspect", "latest")
     assert (answer.code, STANDS_IN in answer.err) == (0, True)
-    assert ("hung is slow to answer" in answer.err, "is unavailable" in answer.err) == (True, False)
+    assert ("hung is slow to respond" in answer.err, "is unavailable" in answer.err) == (True, False)
 
 
 def test_a_hung_target_does_not_delay_the_error_that_leads_to_the_copy(command, world, hung):

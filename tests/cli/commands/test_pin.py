@@ -18,7 +18,7 @@ def oldest(world: World) -> str:
 
 def test_a_pinned_backup_stays(command: Command, world: World, oldest: str) -> None:
     """It stays until it is unpinned, and then only the trace of that is left."""
-    assert command("pin", oldest, "--reason", "before the migration").out == f"{oldest}\npinned for ever\n"
+    assert command("pin", oldest, "--reason", "before the migration").out == f"{oldest}\npinned forever\n"
     answer = command("prune")
     assert "pinned, then: not among the newest 1" in answer.out
     assert oldest in world.files()

@@ -138,6 +138,8 @@ def test_a_refused_deletion_ends_in_the_stores_own_reason(
     oldest, _newest = world.add(0), world.add(1)
     answer = prune_refused(command, world, code, maxCount=1)
     assert answer.code == 5
-    assert answer.complaint.startswith(f"bao-backup: {reason}: prune s3://b/default/prod: 1 not deleted")
+    assert answer.complaint.startswith(
+        f"bao-backup: {reason}: cannot prune s3://b/default/prod: 1 not deleted"
+    )
     assert oldest in answer.complaint
     assert "the next run will retry" in answer.complaint

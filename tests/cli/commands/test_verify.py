@@ -94,7 +94,7 @@ def test_none_to_verify(command: Command) -> None:
     assert "there is no backup" in answer.err
     answer = command("verify", "--unproven")
     assert answer.code == 0
-    assert answer.err == "0 verified, 0 adopted, 0 failed\n"
+    assert answer.err == "nothing to verify: no selected backup is damaged or lacks a receipt\n"
 
 
 @pytest.mark.parametrize("selection", ["--class=pre-upgrade", "--since=2099-01-01", "--until=2001-01-01"])

@@ -20,7 +20,7 @@ RIGHT = "apiVersion: openbao.org/v1alpha1\nkind: OpenBaoCluster\n"
         (b"a: [1\nb: {", "it is not YAML: did not find expected ',' or ']' (line 2, column 2)"),
         (b"hello", "a document in it is not a mapping of names to values"),
         (b"\xff\xfe\x00", "it is not UTF-8 text"),
-        (b"", "it has no documents"),
+        (b"", "it contains no documents"),
         (b"kind: Secret\n---\nkind: ConfigMap\n", "its documents have the kind ConfigMap, Secret"),
         (b"kind: OpenBaoCluster\napiVersion: v1", "apiVersion: expected openbao.org/v1alpha1"),
         (RIGHT.encode() + b"metadata: {name: prod}\nspec: {}", "spec.backup: expected it"),

@@ -67,7 +67,7 @@ def test_certificates_that_nobody_verifies(value: str, skips: bool, tmp_path: Pa
 def test_no_server_and_no_login(tmp_path: Path) -> None:
     """Without options and variables, there is an error."""
     assert select_server(ServerOptions(), {}, tmp_path) is None
-    with pytest.raises(ConfigurationError, match="no BAO_TOKEN"):
+    with pytest.raises(ConfigurationError, match="no token found"):
         select_server(ServerOptions(), {"BAO_ADDR": URL}, tmp_path)
 
 

@@ -85,7 +85,10 @@ def test_one_of_several_is_named(command: Command, world: World, target: list[st
         (
             ["team/a/x"],
             [],
-            'find a cluster in {0}: it has no backups; backups are below "{0}?pathPrefix=team": give that',
+            (
+                "find a cluster in {0}: the target itself has no backups; "
+                'backups are below "{0}?pathPrefix=team": give that'
+            ),
         ),
     ],
 )
@@ -119,10 +122,10 @@ def test_a_configuration_of_the_environment_gives_way(
         ("list --target file:///x --all-clusters --cluster a", "--cluster names one"),
         ("list --target file:///x --latest --state unproven", "--latest always selects a stored backup"),
         ("list --target file:///x --since 7x", "how long ago as"),
-        ("list --target file:///x --since 1h --until 2h", "--since is after --until; exchange them"),
+        ("list --target file:///x --since 1h --until 2h", "--since is after --until; swap them"),
         ("list --target file:///x --class No", "expected lower-case words"),
         ("verify latest --target file:///x --since 1h", "need --all or --unproven"),
-        ("prune --target file:///x --max-age 0", "expected a duration of more than 0"),
+        ("prune --target file:///x --max-age 0", "expected a positive duration"),
         ("prune --target file:///x --max-count 0", "expected a whole number of at least 1, got 0"),
     ],
 )
@@ -145,7 +148,7 @@ def test_a_folder_of_credentials_that_holds_none(
     options = ("--target", "s3://bucket?endpoint=http://127.0.0.1:9", "--credentials", str(tmp_path / "keys"))
     answer = command("list", "--all-clusters", *options, config=None)
     assert answer.code == 1
-    assert "the folder has no credentials of a store" in answer.err
+    assert "the folder has no storage credentials" in answer.err
 
 
 @pytest.mark.parametrize("line", ["list", "backup"])
@@ -176,7 +179,7 @@ def test_all_clusters(command: Command, world: World, target: list[str]) -> None
     moved(world, "team/c/z", 4)
     (world.target / "a/y/notes.txt").write_text("mine")
     answer = command("list", *target, "--all-clusters", config=None)
-    assert answer.out.split()[:8] == ["NAMESPACE", "CLUSTER", "TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY"]
+    assert answer.out.split()[:4] == ["NAMESPACE", "CLUSTER", "ID", "TAKEN"]
     rows = [(*row.split()[:2], row.split()[-1]) for row in answer.out.splitlines()[1:]]
     assert rows == [
         ("a", "x", keys[3]),
@@ -187,7 +190,7 @@ def test_all_clusters(command: Command, world: World, target: list[str]) -> None
     total, other = answer.err.splitlines()
     assert total.startswith(f"4 backups of 3 clusters in file://{world.target}, ")
     url = f"file://{world.target}?pathPrefix=team"
-    assert other == f'there are more backups below "{url}": list them with that as --target'
+    assert other == f'there are more backups below "{url}": give that as --target to list them'
     listed = command("list", *target, "--all-clusters", "--latest", "--output", "json", config=None).json
     assert [(each["namespace"], each["cluster"], each["key"]) for each in listed["backups"]] == [
         ("a", "x", keys[3]),
@@ -231,7 +234,7 @@ def test_a_part_of_the_list(command: Command, world: World, options: list[str], 
     keys = {day: world.add(day, proven=day != 3) for day in range(4)}
     answer = command("list", *options)
     assert [row.split()[-1] for row in answer.out.splitlines()[1:]] == [keys[day] for day in days]
-    assert answer.err.startswith(f"{len(days)} backup")
+    assert answer.err.startswith(f"{len(days) or 'no'} backup")
 
 
 def test_a_part_is_verified(command: Command, world: World) -> None:
@@ -303,7 +306,7 @@ def test_ten_thousand_backups_are_one_listing(
         (
             ["--cluster", "n/c"],
             "ObjectNotFound",
-            "find the cluster n/c in s3://b/p: it has no backups",
+            "find the cluster n/c in s3://b/p: the cluster has no backups",
         ),
         ([], "StorageDenied", "name the cluster with --cluster, so that only its folder is listed; or allow"),
     ],

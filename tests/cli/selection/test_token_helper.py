@@ -54,8 +54,8 @@ def test_which_file_counts(tmp_path: Path) -> None:
     [
         ('token_helper = "keeper"', "keeper is not an absolute path"),
         ('token_helper = "~/keeper"', "~/keeper is not an absolute path"),
-        ("token_helper = /bin/keeper", "it names no program"),
-        ("token_helper = 3", "it names no program"),
+        ("token_helper = /bin/keeper", "does not name a program"),
+        ("token_helper = 3", "does not name a program"),
     ],
 )
 def test_what_is_no_program(text: str, why: str, tmp_path: Path) -> None:

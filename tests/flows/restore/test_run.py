@@ -148,8 +148,8 @@ def test_a_damaged_receipt_is_passed_over_and_told(wanted: BackupChoice, receipt
 @pytest.mark.parametrize(
     ("missing", "why"),
     [
-        (receipt_key(NEWER), "it has no receipt (bao-backup verify can prove it)"),
-        (NEWER, "the backup is not"),
+        (receipt_key(NEWER), "it has no receipt (bao-backup verify writes one)"),
+        (NEWER, "the backup is missing"),
     ],
 )
 def test_a_newer_backup_that_is_not_whole_is_told(missing: str, why: str) -> None:

@@ -113,14 +113,14 @@ def test_keys_and_secrets_go_to_no_unverified_server(shell: Shell, line: str) ->
 
 
 def test_init(shell: Shell) -> None:
-    """The document works without the shell. With it, no secret goes to the shell's server unasked."""
+    """The document works without the shell. With it, another cluster's namespace is refused."""
     assert "the token does not expire" in shell.run("init --target $T").stderr
     Shell(shell.folder, {}).run("backup --config clusters.yaml")
-    shell.variables["BAO_NAMESPACE"] = "team"
+    shell.variables |= {"BAO_NAMESPACE": "team", "BAO_ADDR": "https://127.0.0.1:1"}
     refused = shell.run(
         "secrets restore --config clusters.yaml latest secret/app --unseal-keys keys --yes", 1
     )
-    assert "give --to URL and --token-file FILE and --namespace PATH" in refused.stderr
+    assert "BAO_ADDR is not a server of the document; give --namespace PATH" in refused.stderr
 
 
 @pytest.mark.parametrize("allowed", [True, False])

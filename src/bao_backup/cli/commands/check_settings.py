@@ -13,6 +13,7 @@ from bao_backup.cli.selection.cluster import (
     with_trusted_keys,
 )
 from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
+from bao_backup.cli.selection.location import with_real_target
 from bao_backup.cli.selection.server import ServerOptions, refuse_server_options
 from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.without_document import cluster_of_target, find_server
@@ -78,6 +79,7 @@ def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
 def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: float) -> PreparedCheck:
     """Check the target, and the server from the options or the usual variables, if there is one."""
     server = find_server(options)
+    source = with_real_target(source, writes=True)
     target = open_target(source)
     namespace, name = cluster_of_target(source)
     for setting, value, origin in server.sources if server is not None else ():

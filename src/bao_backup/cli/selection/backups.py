@@ -23,7 +23,7 @@ class_option = click.option(
     type=click.Choice(REQUESTED_CLASSES),
     default=ORDINARY,
     callback=lambda _context, _parameter, name: trigger_of_class(name),
-    help="Class of the backup. Only retention.preUpgrade deletes those of the class pre-upgrade.",
+    help="Class of the backup. pre-upgrade backups are deleted only by retention.preUpgrade.",
 )
 
 
@@ -44,7 +44,7 @@ def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
             kind=None if kind is None else parse_class(kind),
         )
         if selection.since and selection.until and selection.since > selection.until:
-            hint = "exchange them"
+            hint = "swap them"
             raise ConfigurationError("select backups", "--since is after --until", hint=hint)
         return command(selection=selection, **options)
 
@@ -57,7 +57,9 @@ def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
             help=f"Only this class: {', '.join(CLASSES)}, or a custom one.",
         ),
         click.option(
-            "--until", metavar="TIME", help="Only backups taken until then. A date includes the whole day."
+            "--until",
+            metavar="TIME",
+            help="Only backups taken up to this time. A date includes the whole day.",
         ),
         click.option(
             "--since",

@@ -135,8 +135,8 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
             recipients=options.pop("encrypt_to", ()),
         )
         if source.target_name and (source.config is None or source.target) and not options.get("manager"):
-            hint = "give --config, and no --target"
-            raise ConfigurationError("use --target-name", "only a document has names for targets", hint=hint)
+            hint = "give --config instead of --target"
+            raise ConfigurationError("use --target-name", "target names exist only in a document", hint=hint)
         with _user_login(allowed=source.config is not None or source.target is not None):
             return command(source=source, **options)
 
@@ -210,9 +210,12 @@ def check_together(source: ClusterSelection) -> None:
     doing = "find the backups"
     if source.target is not None and source.config is not None and source.config_by_hand:
         why = "--config and --target both name a location"
-        raise ConfigurationError(doing, why, hint="leave one of them out")
+        hint = "omit one of them"
+        if "://" not in source.target:
+            hint = "to select a target of the document by its name, give --target-name"
+        raise ConfigurationError(doing, why, hint=hint)
     if source.target is None and source.credentials is not None:
-        hint = "give --target URL, or with --config a credentialsSecretRef in the document and --secrets"
+        hint = "give --target URL; with --config, use credentialsSecretRef in the document instead"
         raise ConfigurationError(doing, "--credentials needs --target", hint=hint)
 
 
@@ -318,7 +321,7 @@ def _clusters_in(config: Path) -> dict[str, list[Document]]:
             named.setdefault(_name_of(document.content), []).append(document)
     if not named:
         kinds = sorted({str(document.content.get("kind")) for document in documents})
-        there = f"its documents have the kind {', '.join(kinds)}" if kinds else "it has no documents"
+        there = f"its documents have the kind {', '.join(kinds)}" if kinds else "it contains no documents"
         hint = f"add a document of kind {CLUSTER_KIND}, in a file that ends in .yaml, .yml or .json"
         raise ConfigurationError(f"find a cluster in {config}", there, hint=hint)
     return named
@@ -333,7 +336,7 @@ def _parsed(documents: list[Document]) -> Iterator[OpenBaoCluster]:
         places = " and ".join(sorted({str(document.source) for document in documents}))
         doing = f"find the cluster {_name_of(documents[0].content)}"
         why = f"{len(documents)} documents have this name, in {places}"
-        raise ConfigurationError(doing, why, hint="keep one")
+        raise ConfigurationError(doing, why, hint="remove or rename all but one")
     document = documents[0]
     try:
         cluster = parse_cluster(document.content, strict=True)

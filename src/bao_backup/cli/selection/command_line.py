@@ -32,6 +32,4 @@ def check_empty(doing: str, given: Mapping[str, object]) -> None:
     for name, option in on_command_line().items():
         value = given.get(name)
         if isinstance(value, str) and not value.strip().removeprefix("sha256:"):
-            raise ConfigurationError(
-                doing, f"{option} is empty", hint=f"leave {option} out, or give it a value"
-            )
+            raise ConfigurationError(doing, f"{option} is empty", hint=f"omit {option}, or give it a value")

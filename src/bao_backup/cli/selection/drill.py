@@ -34,7 +34,7 @@ server_binary_option = click.option(
     "--server-binary",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
     metavar="FILE",
-    help="The server program. Default: the backup's product, bao or vault, on the PATH.",
+    help="Server binary to run. Default: bao or vault on the PATH, matching the backup.",
 )
 
 

@@ -69,7 +69,9 @@ def refuse_recipients(source: ClusterSelection) -> None:
     """Where a document names the target, raise ConfigurationError for --encrypt-to; warn of its variable."""
     if source.recipients:
         hint = "set encryption.recipients in the document's target"
-        raise ConfigurationError("use --encrypt-to", "it is for a target that a URL names", hint=hint)
+        raise ConfigurationError(
+            "use --encrypt-to", "the option only applies to a target given as a URL", hint=hint
+        )
     warn_of_variable()
 
 

@@ -18,7 +18,7 @@ def _split_namespace(given: str) -> tuple[str, str]:
     path, _, keys = given.partition("=")
     path = path.strip("/")
     if not path or not keys:
-        why = "--namespace-keys is not NAMESPACE=FILE"
+        why = "--namespace-keys is not in the form NAMESPACE=FILE"
         raise ConfigurationError("find the keys of the backup", why, hint="write it as team/a=keys.txt")
     if keys != "-" and may_be_secret(keys):
         # A key in base64 ends in "=", so what stands before that may be a secret, too.
@@ -47,7 +47,7 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
 
     for option in (
         click.option(
-            "--kms-endpoint", metavar="URL", help="Its address, where it is not the vendor's public one."
+            "--kms-endpoint", metavar="URL", help="Endpoint of the KMS, if it is not the vendor's public one."
         ),
         click.option(
             "--kms",
@@ -60,19 +60,19 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
             "--namespace-keys",
             metavar="NAMESPACE=FILE|-",
             multiple=True,
-            help="Unseal keys of a sealable namespace; without them it stays closed.",
+            help="Unseal keys of a sealable namespace; without them it cannot be read.",
         ),
         click.option(
             "--transit-ca",
             type=file,
             metavar="FILE",
-            help="CA of the transit server, where the system does not trust it.",
+            help="CA of the transit server, if the system does not trust it.",
         ),
         click.option(
             "--transit-token",
             type=file,
             metavar="FILE",
-            help="File with a token that may decrypt with that key.",
+            help="File with a token that has permission to decrypt with the transit key.",
         ),
         click.option(
             "--transit",
@@ -91,8 +91,8 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
             "--unseal-keys",
             metavar="FILE|-",
             multiple=True,
-            help="File or folder with the unseal keys: one a line, the output of operator init, or a Secret;"
-            " - asks for them, one by one, and shows none. May be repeated.",
+            help="File or folder with the unseal keys: one per line, the output of operator init, or a"
+            " Secret; - prompts for them without echo. Repeatable.",
         ),
     ):
         with_keys = option(with_keys)

@@ -36,7 +36,7 @@ def open_url(source: ClusterSelection) -> OpenTarget:
     credentials = read_secret_folder(folder) if folder else os.environ
     if folder and target.provider.facts.remote and not find_credentials(credentials):
         # The environment's credentials may belong to another store, so do not fall back to them.
-        why = "the folder has no credentials of a store, or only empty ones"
+        why = "the folder has no storage credentials, or only empty ones"
         hint = "add a file for each credential, such as accessKeyId, or omit --credentials"
         raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
     again = (lambda: read_secret_folder(folder)) if folder else None

@@ -66,9 +66,13 @@ def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @click.option(
         "--kubernetes", is_flag=True, envvar="BAO_BACKUP_KUBERNETES", help="Use the manager on Kubernetes."
     )
-    @click.option("--kubeconfig", metavar="FILE", default="", help="The same, with this kubeconfig.")
+    @click.option("--kubeconfig", metavar="FILE", default="", help="Kubeconfig to use. Implies --kubernetes.")
     @click.option(
-        "--context", "kube_context", metavar="NAME", default="", help="The same, with this context."
+        "--context",
+        "kube_context",
+        metavar="NAME",
+        default="",
+        help="Kubeconfig context to use. Implies --kubernetes.",
     )
     @functools.wraps(command)
     def with_manager(*, kubernetes: bool, kubeconfig: str, kube_context: str, **options: Any) -> Any:

@@ -65,22 +65,24 @@ def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
         multiple=True,
         envvar="BAO_BACKUP_NOTIFY",
         metavar="[NAME=]URL",
-        help="Who is told of findings: a webhook, or mail or chat as an Apprise URL. Repeatable.",
+        help="Where to send notifications: a webhook, or an Apprise URL for mail or chat. Repeatable.",
     )
     @click.option(
         "--notify-file",
         type=click.Path(path_type=Path, readable=False),
         envvar="BAO_BACKUP_NOTIFY_FILE",
-        help="File with such lines, or folder with a file NAME for each URL. It keeps URLs out of `ps`.",
+        help="File with [NAME=]URL lines, or folder with one file per URL. Keeps URLs out of `ps`.",
     )
-    @click.option("--ping", metavar="URL", help="Dead man's switch, as of Healthchecks or Uptime Kuma.")
+    @click.option(
+        "--ping", metavar="URL", help="URL of a dead man's switch, such as Healthchecks or Uptime Kuma."
+    )
     @click.option(
         "--page-url",
         default="",
         envvar="BAO_BACKUP_PAGE_URL",
         metavar="URL",
         callback=_checked_page,
-        help="Where people reach the status page. Notifications link to it.",
+        help="External URL of the status page, for links in notifications.",
     )
     @functools.wraps(command)
     def with_receivers(

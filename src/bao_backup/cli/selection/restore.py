@@ -98,11 +98,13 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
     """
     check_choice(choice)
     if choice.identity_secret:
-        raise ConfigurationError(DOING, "--identity-secret is for --kubernetes", hint="give --identity FILE")
+        raise ConfigurationError(DOING, "--identity-secret needs --kubernetes", hint="give --identity FILE")
     if source.trusted_keys and choice.file is not None:
-        hint = "name its digest with --expect-sha256 instead"
-        raise ConfigurationError(DOING, "--trusted-key is for a store: a file has no signature", hint=hint)
-    if source.config is not None and not _is_without_document(source):
+        hint = "give the file's digest with --expect-sha256 instead"
+        raise ConfigurationError(
+            DOING, "--trusted-key does not work with a file, which has no signature", hint=hint
+        )
+    if source.config is not None and not is_without_document(source):
         refuse_recipients(source)
         settings = _by_document(source, source.config, choice)
     else:
@@ -110,7 +112,8 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
     return replace(settings, identities=tuple(map(str, source.identity_files)), initialize=choice.initialize)
 
 
-def _is_without_document(source: ClusterSelection) -> bool:
+def is_without_document(source: ClusterSelection) -> bool:
+    """Whether no document counts: --target replaces one that only BAO_BACKUP_CONFIG names."""
     return source.config is None or (source.target is not None and not source.config_by_hand)
 
 
@@ -122,7 +125,7 @@ def with_server_of_shell(
     Raises ConfigurationError for an invalid address, and for a missing token: `without_login` is then added
     to the hint.
     """
-    if not _is_without_document(source):
+    if not is_without_document(source):
         return choice
     options = ServerOptions(choice.to, choice.ca_file, choice.server_name, choice.token_file)
     if choice.initialize:  # it needs no login
@@ -164,8 +167,8 @@ def check_choice(choice: RestoreChoice) -> None:
 
 def _check_init(choice: RestoreChoice) -> None:
     if choice.unseal_keys and not choice.initialize:
-        hint = "add --init if the servers are new; otherwise leave --unseal-keys out"
-        raise ConfigurationError(DOING, "--unseal-keys is only for --init", hint=hint)
+        hint = "add --init if the servers are new; otherwise omit --unseal-keys"
+        raise ConfigurationError(DOING, "--unseal-keys needs --init", hint=hint)
     of_running = {
         "--token-file": choice.token_file,
         "--accept-other-keys": choice.accept_other_keys,
@@ -173,7 +176,7 @@ def _check_init(choice: RestoreChoice) -> None:
     }
     if choice.initialize and (names := [name for name, value in of_running.items() if value]):
         why = f"--init is for new servers, which have no login, keys or leader, and {names[0]} is given"
-        raise ConfigurationError(DOING, why, hint=f"leave {names[0]} out")
+        raise ConfigurationError(DOING, why, hint=f"omit {names[0]}")
 
 
 def deadline_of(choice: RestoreChoice) -> timedelta:
@@ -219,15 +222,13 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
     place = own
     if source.target is not None:
         if choice.file is not None:
-            raise ConfigurationError(
-                DOING, "--from and --target both name a backup", hint="leave one of them out"
-            )
+            raise ConfigurationError(DOING, "--from and --target both name a backup", hint="omit one of them")
         there = dataclasses.replace(source.of_target(), cluster=f"{run.namespace}/{run.name}")
         # A full key may be another cluster's, wherever the target points.
         there = there if "/" in choice.key else with_real_target(there)
         place = _place(open_target(there), run.namespace, run.name)
     elif source.credentials is not None:
-        hint = "give --target URL, or a credentialsSecretRef in the document and --secrets"
+        hint = "give --target URL; with --config, use credentialsSecretRef in the document instead"
         raise ConfigurationError(DOING, "--credentials needs --target", hint=hint)
     return RestoreSettings(
         namespace=run.namespace,
@@ -256,6 +257,14 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=deadline_of(choice).total_seconds(),
     )
+
+
+def server_of_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:
+    """The document's servers and its login for restores, unless options replace them."""
+    with open_document(config, source.cluster) as written:
+        document = _changed(written, choice)
+        run = settings_from_document(document, secrets_beside(config, source.secrets))
+    return _for_restores(document, run, choice)
 
 
 def _former_addresses(document: OpenBaoCluster, secrets: str, choice: RestoreChoice) -> tuple[str, ...]:
@@ -357,7 +366,7 @@ def _place_without_document(
     named = source.cluster or ""
     if source.target is None:
         if source.credentials is not None:
-            raise ConfigurationError(DOING, "--credentials is for --target alone", hint="give --target URL")
+            raise ConfigurationError(DOING, "--credentials needs --target", hint="give --target URL")
         return None, *_split(named or UNNAMED)
     if "/" in choice.key.strip("/") or (choice.file is not None and named):
         namespace, name = _split(named or _cluster_of(backup_path(choice.key) or choice.key))
@@ -372,7 +381,9 @@ def _cluster_of(key: str) -> str:
     """The cluster in a complete key."""
     folder = key.rpartition("/")[0]
     if parse_key(key, folder) is None or "/" not in folder:
-        hint = "bao-backup list --all-clusters shows the keys; or name the overwritten cluster with --cluster"
+        hint = (
+            "bao-backup list --all-clusters shows the keys; or name the cluster to overwrite with --cluster"
+        )
         raise ConfigurationError(DOING, f"the key {key!r} does not name a cluster", hint=hint)
     return "/".join(folder.split("/")[-2:])
 

@@ -18,7 +18,7 @@ from bao_backup.terminal.output import print_message
 def _namespace_path(context: click.Context, _parameter: click.Parameter, given: str) -> str:
     """The namespace's path in the form of a snapshot: with a slash at its end; empty for the root."""
     path = given.strip("/")
-    if path in ("", "root"):
+    if path in ("", "root", "-"):
         return ""
     if (
         context.get_parameter_source("namespace") is ParameterSource.ENVIRONMENT

@@ -30,7 +30,7 @@ _SKIP_VERIFY = "SKIP_VERIFY"
 _TRUE = {"1", "t", "true"}
 
 allow_insecure_option = click.option(
-    "--allow-insecure", is_flag=True, help="Accept a server on another machine over plain HTTP."
+    "--allow-insecure", is_flag=True, help="Allow plain HTTP to a server on another machine."
 )
 
 
@@ -70,7 +70,7 @@ def server_options(address: str = "--address", *, login: bool = True) -> Callabl
             "addresses",
             metavar="URL",
             multiple=True,
-            help="A server. Repeatable. Default: BAO_ADDR.",
+            help="Address of a server. Repeatable. Default: BAO_ADDR.",
         ),
         click.option(
             "--ca-file",
@@ -108,7 +108,7 @@ def select_connection(options: ServerOptions, environment: Mapping[str, str]) ->
     variables = _Variables(environment)
     if not options.addresses and variables.get("ADDR") == environment.get(BROWSING):
         why = "in this shell, BAO_ADDR is the throwaway server of the browse command"
-        raise ConfigurationError("find the server", why, hint="leave the shell with exit, and run this again")
+        raise ConfigurationError("find the server", why, hint="exit this shell, and run the command again")
     certificate, key = client_certificate(environment)
     return ConnectionSpec(
         addresses=options.addresses or tuple(filter(None, [variables.get("ADDR")])),
@@ -128,7 +128,9 @@ def require_connection(options: ServerOptions, environment: Mapping[str, str]) -
     """As `select_connection`, for a command with --to. Raises ConfigurationError if no server is named."""
     connection = select_connection(options, environment)
     if not connection.addresses:
-        raise ConfigurationError("find the server", "none is named", hint="set BAO_ADDR, or give --to URL")
+        raise ConfigurationError(
+            "find the server", "no address is given", hint="set BAO_ADDR, or give --to URL"
+        )
     return connection
 
 
@@ -159,7 +161,7 @@ def select_login(
     if helper:
         return replace(access(f"the token helper {helper} in {named_by}"), token_helper=helper)
     if not (home / TOKEN_FILE).is_file():
-        why = "there is no --token-file, no BAO_TOKEN, no token helper, and no ~/.vault-token"
+        why = "no token found in --token-file, BAO_TOKEN, a token helper or ~/.vault-token"
         hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", without_login)))
         raise ConfigurationError("log in to the server", why, hint=hint)
     return access("~/.vault-token", home / TOKEN_FILE)
@@ -210,7 +212,7 @@ def client_certificate(environment: Mapping[str, str]) -> tuple[str, str]:
     if bool(certificate) != bool(key):
         missing = variables.named("CLIENT_KEY" if certificate else "CLIENT_CERT")
         why = f"{missing} is not set"
-        raise ConfigurationError("find the client certificate and its key", why, hint="set both, or none")
+        raise ConfigurationError("find the client certificate and its key", why, hint="set both, or neither")
     return certificate, key
 
 
@@ -219,7 +221,9 @@ def refuse_server_options(options: ServerOptions) -> None:
     if options != ServerOptions():
         why = "the document names the servers, and server options only work with --target"
         raise ConfigurationError(
-            "find the server", why, hint="leave them out, or correct spec.connection and spec.backup.auth"
+            "find the server",
+            why,
+            hint="omit the server options, or correct spec.connection and spec.backup.auth",
         )
 
 

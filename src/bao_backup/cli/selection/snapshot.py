@@ -180,11 +180,21 @@ def _find_file(what: str, source: ClusterSelection, identities: tuple[object, ..
     if os.path.isfile(what):
         file = SnapshotFile(Path(what))
         return NamedSnapshot(file, file.head(str(Path(what))), None, identities)
-    if source.config is None and source.target is None and "CLUSTER_NAME" not in os.environ:
+    require_store(what, source)
+    return None
+
+
+def has_store(source: ClusterSelection) -> bool:
+    """Whether options, or the variables of a Job, say where backups are."""
+    return source.config is not None or source.target is not None or "CLUSTER_NAME" in os.environ
+
+
+def require_store(what: str, source: ClusterSelection) -> None:
+    """Raise ConfigurationError for a name that is not a file, if there is no store to look in."""
+    if not has_store(source):
         why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
         hint = "give an existing file, or a key with the --config or --target of its cluster"
         raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
-    return None
 
 
 def write_statement(

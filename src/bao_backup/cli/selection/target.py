@@ -72,11 +72,12 @@ def select_backups(
     key: str = "",
     tiers: bool = False,
     stand_in: bool = True,
+    others: bool = True,
 ) -> SelectedBackups:
     """Select one cluster's backups in the target, with the credentials of a task if there is one.
 
     With --target, one LIST checks that the cluster has backups. Otherwise the store gets no request yet.
-    If `key` names a snapshot of another tool, the target needs no cluster with backups.
+    With `others`, if `key` names a snapshot of another tool, the target needs no cluster with backups.
     Of a document's several targets, it is the one with the backup `key`; with `stand_in`, a good copy of it.
     With `tiers`, listings tell which backups are archived.
 
@@ -98,7 +99,11 @@ def select_backups(
     except (StorageError, ConfigurationError) as error:
         if error.transient:
             raise
-        if key and isinstance(error, ObjectNotFoundError | StorageDeniedError | ConfigurationError):
+        if (
+            key
+            and others
+            and isinstance(error, ObjectNotFoundError | StorageDeniedError | ConfigurationError)
+        ):
             namespace, _, name = (source.cluster or "unnamed").rpartition("/")
             empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
             is_other = _is_cluster_name(source.cluster or name) and find_other(
@@ -304,8 +309,8 @@ def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
         try:
             why, hint = _what_is_there(target, target.clusters())
         except StorageDeniedError:
-            why = "it has no backups, and the credentials may not list other clusters"
-            hint = "check the name and the prefix"
+            why = "the cluster has no backups, and the credentials lack permission to list other clusters"
+            hint = "check the cluster's name and the prefix"
         raise ObjectNotFoundError(doing, why, hint=hint)
     return replace(selected, listed=listed)
 
@@ -339,7 +344,7 @@ def _what_is_there(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple
         return f"{there} {_some(names)}", "name one of them with --cluster"
     places = elsewhere(target, found)
     if places:
-        return "it has no backups", f"backups are below {_some(places)}: give that as --target"
+        return "the target itself has no backups", f"backups are below {_some(places)}: give that as --target"
     return "the target has no backups of any cluster", describe_others(
         target
     ) or "check the bucket and the prefix"
@@ -355,7 +360,7 @@ def describe_others(target: OpenTarget) -> str:
         return ""
     return (
         f"there are snapshots with other names, such as {first.key}: list --others shows them, "
-        "inspect, download and restore --key take their keys, and retention never touches them"
+        "inspect, download and restore --key take their keys, and retention never deletes them"
     )
 
 

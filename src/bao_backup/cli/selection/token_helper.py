@@ -50,8 +50,10 @@ def _read_helper(file: Path) -> str:
     except (ValueError, RecursionError):
         helper = None
     if not isinstance(helper, str):
-        raise ConfigurationError(doing, "it names no program", hint='write: token_helper = "/PATH"')
+        raise ConfigurationError(
+            doing, "token_helper does not name a program", hint='write: token_helper = "/PATH"'
+        )
     if helper and not Path(helper).is_absolute():
-        why = f"{helper} is not an absolute path, so it could be another program in each folder"
+        why = f"{helper} is not an absolute path, so the program would depend on the working directory"
         raise ConfigurationError(doing, why, hint='write: token_helper = "/PATH"')
     return helper

@@ -45,6 +45,9 @@ def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
         expanded = _VARIABLE.sub(lambda name: environment.get(name[1] or name[2], name[0]), path)
         path = os.path.expanduser(expanded)
     if path.startswith(("~", "$")) or "://" in path:
-        why, hint = "its beginning does not expand to a folder", "type the folder's full path, or a URL"
+        why, hint = (
+            "the ~ or $VARIABLE at its start does not expand to a folder",
+            "type the folder's full path, or a URL",
+        )
         raise ConfigurationError("read the target", why, hint=hint)
     return f"file://{quote(os.path.abspath(path), errors='surrogateescape')}{mark}{options}"

@@ -25,8 +25,8 @@ REFUSED_WAIT = 20.0
 wait_option = click.option(
     "--wait",
     metavar="DURATION",
-    help="How long to wait for a leader, e.g. 10m. Default: 5m; at a terminal 20s if connections are refused;"
-    " 10s for a restore if no server is initialised; and not at all for an address that is wrong.",
+    help="How long to wait for a leader, e.g. 10m. Default: 5m; 20s at a terminal if connections are refused;"
+    " 10s for a restore if no server is initialised; no wait for an invalid address.",
 )
 
 
@@ -51,7 +51,9 @@ def retry_policy(kind: type[P], wait: str | None) -> P:
         return kind(wrong_address_wait=0.0, refused_wait=REFUSED_WAIT if is_terminal() else inf)
     duration = parse_duration(wait)
     if duration < timedelta():
-        raise ConfigurationError(f"read --wait {wait}", "it is negative; expected a duration such as 10m")
+        raise ConfigurationError(
+            f"read --wait {wait}", "the duration is negative", hint="give one such as 10m"
+        )
     seconds = duration.total_seconds()
     return kind(leader_wait=seconds, wrong_address_wait=seconds, uninitialized_wait=seconds)
 
@@ -62,7 +64,7 @@ def seconds_of(timeout: str | None) -> float | None:
         return None
     duration = parse_duration(timeout)
     if duration <= timedelta():
-        raise ConfigurationError(f"read --timeout {timeout!r}", "expected a duration of more than 0")
+        raise ConfigurationError(f"read --timeout {timeout!r}", "expected a positive duration")
     return duration.total_seconds()
 
 

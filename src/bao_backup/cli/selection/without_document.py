@@ -33,7 +33,7 @@ def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunS
     """
     server = find_server(options)
     if server is None:
-        why = "no server is named"
+        why = "no address is given"
         raise ConfigurationError("back up a server", why, hint="set BAO_ADDR, or give --address URL")
     source = with_real_target(source, writes=True)
     namespace, name = cluster_of_target(source)

@@ -40,7 +40,7 @@ def with_colons(text: str) -> str:
 
 def parse_instant(text: str) -> datetime | None:
     """Parse a time in RFC 3339, as tables print it, or as in a key. Returns None for any other text."""
-    text = with_colons(text.upper())
+    text = with_colons(text.upper().replace(" UTC", "Z"))
     try:
         return datetime.fromisoformat(text).astimezone(UTC) if _TIME.fullmatch(text) else None
     except (ValueError, OverflowError):
@@ -203,18 +203,18 @@ def describe_moved(receipt: Receipt, *, chosen: bool) -> str:
     origin = f"it was moved here from {receipt.moved_from}, so it may be another cluster's"
     if chosen:
         return f"{receipt.key} is the latest only because no good backup was made in this folder: {origin}"
-    return f"{receipt.key} is newer and was passed over: {origin}; its name selects it"
+    return f"{receipt.key} is newer and was passed over: {origin}; give its ID to select it"
 
 
 def describe_fault(backup: StoredBackup) -> str:
     """Why the backup is not good, for people."""
     if backup.lost:
-        return "its receipt is there, the backup is not"
+        return "the backup is missing, and only its receipt is left"
     if backup.damaged:
         return "damaged"
     if backup.misdated:
         return "its date is in the future"
-    return "it has no receipt (bao-backup verify can prove it)"
+    return "it has no receipt (bao-backup verify writes one)"
 
 
 def candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:

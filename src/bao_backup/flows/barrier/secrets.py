@@ -23,6 +23,7 @@ from bao_backup.core.barrier.kv import (
 )
 from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
 from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT, namespace_prefix
+from bao_backup.core.barrier.similar import describe_similar, similar_mounts, similar_name
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.recovery.policies import read_policy
 from bao_backup.core.snapshot.entries import Entry
@@ -75,7 +76,11 @@ def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mo
     doing, whole = f"find the engine of {path}", namespace + path.lstrip("/")
     if namespace not in collector.namespaces:
         why = f"there is no namespace {namespace}, or its keys were not given"
-        raise SecretNotInBackupError(doing, why, hint="bao-backup secrets list shows all namespaces")
+        ending = f"/{namespace.casefold()}"
+        near = describe_similar(
+            name for name in collector.namespaces if f"/{name.casefold()}".endswith(ending)
+        )
+        raise SecretNotInBackupError(doing, why, hint=near or "bao-backup secrets list shows all namespaces")
     mounts = (*collector.mounts, *collector.auth_mounts, *collector.policy_mounts)
     found = [mount for mount in mounts if f"{whole.rstrip('/')}/".startswith(mount.full_path)]
     if not found:
@@ -83,8 +88,9 @@ def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mo
         what, others = "KV engines", [mount for mount in mounts if mount.is_kv]
         if f"{whole}/".startswith(f"{inner}auth/"):
             what, others = "auth methods", list(collector.auth_mounts)
+        hint = describe_similar(similar_mounts(mounts, path)) or None
         names = ", ".join(mount.path for mount in others if mount.namespace == inner)
-        raise SecretNotInBackupError(doing, f"nothing is mounted there; {what}: {names or 'none'}")
+        raise SecretNotInBackupError(doing, f"nothing is mounted there; {what}: {names or 'none'}", hint=hint)
     mount = max(found, key=lambda mount: len(mount.full_path))
     return mount, whole[len(mount.full_path) :]
 
@@ -118,7 +124,36 @@ def read_secret(
         return Secret(data, state, metadata)
     if metadata is None or (state is not None and not state.destroyed):
         raise_for_gaps(source, gaps, doing)
-    raise _missing(doing, mount, name, metadata, version)
+    error = _missing(doing, mount, name, metadata, version)
+    if metadata is None and (similar := find_similar(source, keyrings, mount, name)):
+        raise SecretNotInBackupError(doing, error.why, hint=similar)
+    raise error
+
+
+def find_similar(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> str:
+    """For a name that `mount` lacks: a hint with the secrets and folders that it nearly names. May be empty.
+
+    It also searches the engines with this path in other namespaces, so it reads most of the backup.
+    """
+    gaps = Gaps()
+    every = read_mounts(source, keyrings, everywhere=True, gaps=gaps)
+    namesakes = {
+        other.engine_folder: other
+        for other in (*every.mounts, *every.policy_mounts)
+        if (other.is_kv or other.is_policies) and other.path.casefold() == mount.path.casefold()
+    }
+    folders, found = tuple(namesakes), dict[str, None]()
+    for path, value in read_until(source, max(folders)[:-1] + b"0") if folders else ():
+        if not path.startswith(folders):
+            continue
+        other = next(namesakes[folder] for folder in folders if path.startswith(folder))
+        stored = other.unversioned_name(path)
+        if stored is None and path.startswith(other.folder + METADATA):
+            metadata = read_secret_metadata(keyrings, path, value, gaps)
+            stored = metadata.name if metadata else None
+        if stored and (similar := similar_name(stored, name)):
+            found[other.full_path + similar] = None
+    return describe_similar(found)
 
 
 def _missing(

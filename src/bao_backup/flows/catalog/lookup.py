@@ -323,7 +323,7 @@ class Lookup:
             if theirs.plain == original.plain:
                 yield Found(copy.target, copy.backup, theirs, vouched or copy.target.decides)
             else:
-                targets.warn(f"the copy of {key} that the target {copy.target.name} has is another snapshot")
+                targets.warn(f"the copy of {key} in the target {copy.target.name} is a different snapshot")
 
     def _announce(self, failed: Found, fault: Fault, copy: Found) -> None:
         broken, name = failed.target.name, copy.target.name
@@ -428,7 +428,7 @@ class Lookup:
 
     def _describe_pending(self, names: Iterable[str]) -> str:
         slow = self.targets.pending(names)
-        return "; ".join(f"the target {name} is slow to answer, and may have more backups" for name in slow)
+        return "; ".join(f"the target {name} is slow to respond, and may have more backups" for name in slow)
 
 
 def _copies_of(key: str, targets: Iterable[ListedTarget]) -> Iterator[Found]:

@@ -7,8 +7,8 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
 @pytest.mark.parametrize(
     ("words", "complaint"),
     [
-        (("--unseal-keys", "-"), "--unseal-keys is only for --init"),
-        (("--init", "--accept-other-keys"), "leave --accept-other-keys out"),
+        (("--unseal-keys", "-"), "--unseal-keys needs --init"),
+        (("--init", "--accept-other-keys"), "omit --accept-other-keys"),
         (("--init", "--find-out"), "takes neither --init nor --unseal-keys"),
         (("--init", "--former", "5c7ad90e"), "leave --former out"),
         (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),

@@ -55,6 +55,8 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
         )
         for backup, inventory in rows
     ]
+    if not table:
+        print_message("no backups with a receipt found")
     print_table(("TAKEN", "GENERATION", "UNSEAL KEYS", "KEY"), table, optional=("TAKEN",))
 
 

@@ -13,9 +13,10 @@ from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_opt
 from bao_backup.core.barrier.gaps import Gaps
 from bao_backup.core.barrier.kv import Stock
 from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.flows.barrier.listing import ListedSecret, list_entries, list_secrets
-from bao_backup.flows.barrier.secrets import read_mounts
+from bao_backup.flows.barrier.secrets import find_similar, read_mounts
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table
 
@@ -58,7 +59,10 @@ def list_command(
             with opened.reporter.aside():
                 _print_secrets(mount, found, output, snapshot.context.clock.now())
                 if below and not found:
-                    print_message(f"warning: nothing was found under {path}; check the path")
+                    hint = ("" if raw else find_similar(snapshot, keyrings, mount, below)) or "check the path"
+                    print_message(printable(f"warning: nothing was found under {path}; {hint}"))
+                elif not found:
+                    print_message(printable(f"{mount.full_path} is empty in this backup"))
         else:
             mounts = _find_mounts(opened, namespace, gaps, raw=raw)
             with opened.reporter.aside():

@@ -5,9 +5,11 @@ from __future__ import annotations
 import click
 
 from bao_backup.cli.printed_commands import CommandLine, Part, format_command
+from bao_backup.cli.selection.snapshot import OpenSnapshot
+from bao_backup.core.catalog.names import short_name
 
 
-def overwrite_command(server_path: str) -> str:
+def overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
     """The same backup, keys and server, with only the item that has this path at the server."""
     given = click.get_current_context().params
     line = CommandLine.current().without("recursive", "enable", "overwrite", "dry_run")
@@ -18,11 +20,16 @@ def overwrite_command(server_path: str) -> str:
         folder = into[1:] if into.startswith("/") else given["namespace"] + into
         path = f"{given['path'].rstrip('/')}/{server_path.removeprefix(folder).lstrip('/')}"
         line, options = line.without("into"), ["--into", f"/{server_path}", *options]
-    return format_command(_with_last_argument(line, path).with_options(*options))
+    # `latest` may be another backup by the time this runs. A URL also selects the target, so it stays.
+    is_exact = opened.named.selected is None or "://" in given["what"]
+    backup = given["what"] if is_exact else short_name(opened.named.stored.key)
+    return format_command(_with_last_arguments(line, [backup, path]).with_options(*options))
 
 
-def _with_last_argument(line: CommandLine, argument: str) -> CommandLine:
-    parts = [*line.parts]
-    last = max(index for index, part in enumerate(parts) if not part.parameter)
-    parts[last] = Part("", (*parts[last].words[:-1], argument))
+def _with_last_arguments(line: CommandLine, arguments: list[str]) -> CommandLine:
+    parts, left = [*line.parts], [*arguments]
+    for index, part in reversed(list(enumerate(parts))):
+        if not part.parameter:
+            words = [left.pop() if left and word != "--" else word for word in reversed(part.words)]
+            parts[index] = Part("", tuple(reversed(words)))
     return CommandLine(tuple(parts))

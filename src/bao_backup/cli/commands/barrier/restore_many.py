@@ -35,7 +35,7 @@ class RestoreOptions:
 def restore_items(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
     """Show, confirm and write."""
     with opened.reporter.aside():
-        _show_plan(restore, options)
+        _show_plan(opened, restore, options)
     try:
         _carry_out(opened, restore, options)
     finally:
@@ -112,7 +112,7 @@ def _outcome(restore: ManyRestore) -> str:
     return "; ".join(["nothing was written", *notes]) if notes else "nothing to restore"
 
 
-def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
+def _show_plan(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
     if options.output != "json":
         print_long_table(("ACTION", "PATH", "NOTE"), restore.steps, astuple, text="NOTE")
     elif not (options.yes or options.dry_run):  # standard output is kept for the document
@@ -138,7 +138,7 @@ def _show_plan(restore: ManyRestore, options: RestoreOptions) -> None:
             "items that were not compared may differ. To overwrite them, which may undo a rotation, run:"
         )
         for path in restore.replaceable:
-            print_message(printable(f"  {overwrite_command(path)}"))
+            print_message(printable(f"  {overwrite_command(opened, path)}"))
 
 
 def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 import click
-from click.core import ParameterSource
 
 from bao_backup.cli.commands.barrier.restore_many import RestoreOptions, restore_items
 from bao_backup.cli.commands.barrier.restore_one import restore_one
 from bao_backup.cli.selection.drill import binary_of, server_binary_option
 from bao_backup.cli.selection.secret import namespace_option, warner
-from bao_backup.cli.selection.server import ServerOptions, require_connection, select_login, server_options
+from bao_backup.cli.selection.secret_server import select_secret_server
+from bao_backup.cli.selection.server import ServerOptions, server_options
 from bao_backup.cli.selection.snapshot import Opening, opening_options
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.recovery.one import OneRestore
 from bao_backup.terminal.output import output_option
 
@@ -30,10 +28,9 @@ Examples:
   bao-backup secrets restore ./vault.snap / --recursive --enable \\
     --unseal-keys - --dry-run
   bao-backup secrets restore --config clusters.yaml latest \\
-    sys/policies/acl/app --unseal-keys keys.txt \\
-    --to https://bao.example:8200 --token-file token.txt --yes
-With --config, --to and --token-file are required, because the variables of
-your shell may point to another cluster.
+    sys/policies/acl/app --unseal-keys keys.txt --token-file token.txt --yes
+With --config, the document names the server. The login is --token-file; or
+your shell's, if BAO_ADDR is that server; or else the document's.
 
 The token needs these permissions (list is needed only with --recursive):
   KV version 2   ENGINE/data/PATH       create, read, update
@@ -139,9 +136,7 @@ def restore_command(  # noqa: PLR0913 - its options
     """
     from bao_backup.executor.item_restore import ItemRequest, ItemRestore
 
-    if opening.backups.config is not None:
-        _refuse_shell(server, namespace)
-    access = select_login(require_connection(server, os.environ), server, os.environ, Path.home())
+    access = select_secret_server(opening.backups, server, namespace)
     request = ItemRequest(
         path, recursive, overwrite, into, version or 0, namespace, enable, allow_lost_restrictions
     )
@@ -154,18 +149,3 @@ def restore_command(  # noqa: PLR0913 - its options
             restore_one(opened, restore, options)
         else:
             restore_items(opened, restore, options)
-
-
-def _refuse_shell(server: ServerOptions, namespace: str) -> None:
-    """Raise ConfigurationError unless options say where the secret goes: the shell may be wrong."""
-    by_variable = click.get_current_context().get_parameter_source("namespace") is ParameterSource.ENVIRONMENT
-    given = {
-        "--to URL": server.addresses,
-        "--token-file FILE": server.token_file,
-        "--namespace PATH": not (namespace and by_variable),
-    }
-    if missing := [option for option, value in given.items() if not value]:
-        why = "with --config, the server, token and namespace in the environment are ignored"
-        raise ConfigurationError(
-            "choose the server to restore into", why, hint=f"pass {' and '.join(missing)}"
-        )

@@ -28,6 +28,8 @@ EPILOG = """\b
 Examples:
   bao-backup diff --config clusters.yaml 5c7ad90e latest
   bao-backup accept --config clusters.yaml latest --reason "cleaned up"
+With --config, the hold ends in every reachable target. The next copy from the
+primary target ends it in the others.
 """
 
 
@@ -37,12 +39,11 @@ Examples:
 @reason_option
 @output_option
 def accept_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
-    """Accept that the backup KEY has shrunk or forked, so that retention continues.
+    """Accept that a backup has shrunk or forked, so that retention continues.
 
-    Look at it first: bao-backup show and diff. With --config, the hold ends in every target that answers.
-    The next copy from the primary target repeats this in the others.
+    BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`.
     """
-    selected = select_backups(source, key="" if source.target else key, stand_in=False)
+    selected = select_backups(source, key=key, others=False, stand_in=False)
     backup = selected.find(key)
     done = accept_everywhere(
         _every_target(source),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import shlex
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from itertools import islice
@@ -19,6 +20,7 @@ from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     selection_options,
 )
+from bao_backup.cli.selection.location import with_real_target
 from bao_backup.cli.selection.lookup import lookup_of
 from bao_backup.cli.selection.target import (
     SelectedBackups,
@@ -31,15 +33,18 @@ from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.continuity import AFTER_RESTORE
 from bao_backup.core.catalog.levels import Level
-from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import named_statements, parse_attestation_key, plain_key
+from bao_backup.core.catalog.listing import age_order, catalogue_of_all
+from bao_backup.core.catalog.names import named_statements, parse_attestation_key, plain_key, short_name
 from bao_backup.core.catalog.selection import Selection, good_backups, of_one_slot
 from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
+from bao_backup.executor.enclosing import location_url
 from bao_backup.flows.catalog.find import LATEST, native_first
+from bao_backup.flows.catalog.folders import describe_nearby
 from bao_backup.flows.catalog.holds.read import describe_loss
 from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.catalog.lookup import Lookup
@@ -55,7 +60,7 @@ from bao_backup.terminal.output import (
 )
 from bao_backup.terminal.progress import LogReporter
 
-key_argument = click.argument("key")
+key_argument = click.argument("key", metavar="BACKUP")
 
 
 def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
@@ -90,8 +95,9 @@ Examples:
   bao-backup list --target s3://backups/team-a --all-clusters --since 36h
   bao-backup list --target "s3://backups?endpoint=https://s3.example" \\
     --cluster default/vault --latest
-Credentials for --target come from the environment (AWS_ACCESS_KEY_ID, ...),
-or from a file or a folder: --credentials.
+Other commands take a backup's ID, any unique prefix of it, or its key.
+With --target, credentials come from the environment (AWS_ACCESS_KEY_ID, ...)
+or from --credentials.
 """
 
 
@@ -130,10 +136,10 @@ def list_command(  # noqa: PLR0913 - one for each option
     keys: bool,
     others: bool,
 ) -> None:
-    """List backups, newest first, with a single LIST of the cluster's folder or of the target."""
+    """List backups, newest first."""
     if latest and state == "unproven":
         why = "--latest always selects a stored backup"
-        raise ConfigurationError("select backups", why, hint="leave out --state, or use --limit 1")
+        raise ConfigurationError("select backups", why, hint="omit --state, or use --limit 1")
     selection = replace(
         selection,
         proven=None if state is None else state != "unproven",
@@ -142,8 +148,8 @@ def list_command(  # noqa: PLR0913 - one for each option
     )
     if others:
         if keys or not selection.is_all:
-            why = "--others lists objects by name, and knows no time, class, state or keys"
-            raise ConfigurationError("select backups", why, hint="leave the other options out")
+            why = "--others cannot be combined with filters or --keys"
+            raise ConfigurationError("select backups", why, hint="omit the other options")
         list_others(open_target(source), output)
     elif all_clusters:
         if keys:
@@ -166,18 +172,21 @@ def _list_one(source: ClusterSelection, selection: Selection, output: str) -> No
     backups = _selected_of(every, selection, selected.store)
     if sharing := describe_sharing(selected.store, of_one_slot(every)):
         print_message(f"warning: {sharing}")
-    if not every and (others := describe_others(selected.target)):
-        print_message(others)
+    if not every:
+        for remark in filter(
+            None, (describe_nearby(selected.store, selected.prefix), describe_others(selected.target))
+        ):
+            print_message(one_line(remark))
     if output == "json":
-        print_json(_as_json(selected.store.location, selected.prefix, backups, backups))
+        print_json(_as_json(selected.store.location, selected.prefix, backups, list(map(_entry, backups))))
         return
     rows = _rows(backups, signed_only=bool(selected.trusted))
     print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL)
-    print_message(f"{_count(backups)} in {selected.store.location}/{selected.prefix}, {_size(backups)}")
+    _print_total(backups, shlex.quote(location_url(selected.target.target, selected.prefix)))
     _tell_left_out(len(every) - len(backups))
     _tell_of_restore(selected.store, every)
     if count := sum(backup.archived for backup in backups):
-        print_message(f"{count} archived: bao-backup download KEY prints the command that thaws one")
+        print_message(f"{count} archived: bao-backup download ID FILE prints the command that thaws one")
 
 
 def _selected_of(every: Sequence[StoredBackup], selection: Selection, store: Store) -> Sequence[StoredBackup]:
@@ -215,7 +224,7 @@ def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection
     backups = selection.of(every) if not is_latest else (newest.current.backup,) if newest else ()
     if output == "json":
         entries = [
-            msgspec.to_builtins(backup)
+            _entry(backup)
             | {"targets": {name: {"good": each.good} for name, each in copies[plain_key(backup.key)].items()}}
             for backup in backups
         ]
@@ -234,7 +243,7 @@ def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection
         for row in _rows(backups, signed_only=signed_only)
     ]
     print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
-    print_message(f"{_count(backups)} in {count_in_words(len(answered), 'target')}, {_size(backups)}")
+    _print_total(backups, count_in_words(len(answered), "target"))
     _tell_left_out(len(every) - len(backups))
     _tell_of_restore(answered[0].store, answered[0].backups)
 
@@ -249,9 +258,13 @@ def _tell_of_restore(store: Store, backups: Sequence[StoredBackup]) -> None:
 def _list_all(source: ClusterSelection, selection: Selection, output: str) -> None:
     if source.target is not None and source.cluster is not None:
         why = "--cluster names one cluster, and --all-clusters means all"
-        raise ConfigurationError("choose clusters", why, hint="leave one of them out")
+        raise ConfigurationError("choose clusters", why, hint="omit one of them")
     target = dataclasses.replace(open_target(source), tiers=True)
     found = target.clusters()
+    if not found and (real := with_real_target(source)) != source:
+        target = dataclasses.replace(open_target(real), tiers=True)
+        # Credentials for a cluster's folder may not list the whole target.
+        found = catalogue_of_all(target.objects(select_backups(real).prefix), target.path_prefix)
     listed = [
         ListedBackup(each.namespace, each.cluster, backup)
         for each in found
@@ -268,29 +281,39 @@ def _list_all(source: ClusterSelection, selection: Selection, output: str) -> No
         ]
         print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL)
         clusters = count_in_words(len({each[:2] for each in listed}), "cluster")
-        print_message(f"{_count(backups)} of {clusters} in {target.location}, {_size(backups)}")
+        _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {clusters}")
         every = sum(len(each.backups) for each in found if each.path_prefix == target.path_prefix)
         _tell_left_out(every - len(backups))
     if not found and (others := describe_others(target)):
         print_message(others)
     for other in elsewhere(target, found):
-        print_message(f"there are more backups below {other}: list them with that as --target")
+        print_message(f"there are more backups below {other}: give that as --target to list them")
+
+
+def _print_total(backups: Sequence[StoredBackup], where: str, of: str = "") -> None:
+    total = f"{_count(backups)}{of} in {where}, {_size(backups)}"
+    print_message(total if backups else f"no backups found in {where}")
+
+
+def _entry(backup: StoredBackup) -> dict[str, Any]:
+    return {**msgspec.to_builtins(backup), "id": short_name(backup.key)}
 
 
 def _tell_left_out(count: int) -> None:
     if count:
-        print_message(f"the options leave out {count_in_words(count, 'backup')}")
+        print_message(f"the filters exclude {count_in_words(count, 'backup')}")
 
 
-COLUMNS = ("TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY")
-#: The columns that the key repeats: time, class, namespace and cluster.
-OPTIONAL = ("TAKEN", "CLASS", "NAMESPACE", "CLUSTER", "AGE")
+COLUMNS = ("ID", "TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY")
+#: What a narrow terminal leaves out. The ID names a backup without its key.
+OPTIONAL = ("KEY", "AGE", "CLASS", "TAKEN")
 
 
 def _rows(backups: Iterable[StoredBackup], *, signed_only: bool) -> list[tuple[str, ...]]:
     now = datetime.now(UTC)
     return [
         (
+            short_name(backup.key),
             time_in_words(backup.taken),
             age_in_words(backup.taken, now),
             size_in_words(backup.size),
@@ -312,7 +335,7 @@ def _as_json(
 
 def _with_names(listed: Iterable[ListedBackup]) -> list[dict[str, Any]]:
     return [
-        {"namespace": namespace, "cluster": cluster, **msgspec.to_builtins(backup)}
+        {"namespace": namespace, "cluster": cluster, **_entry(backup)}
         for namespace, cluster, backup in listed
     ]
 
@@ -339,7 +362,7 @@ def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
             ("entries", f"{inventory.entries}, {size_in_words(inventory.size)}"),
             (
                 "inventory",
-                "" if inventory.complete else "incomplete: the state has records of an unknown form",
+                "" if inventory.complete else "incomplete: the snapshot has records in an unknown format",
             ),
         )
     )

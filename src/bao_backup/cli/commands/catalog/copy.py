@@ -43,9 +43,13 @@ Examples:
   bao-backup copy --config clusters.yaml --into s3://backups-elsewhere
   bao-backup copy --target s3://backups/team-a --into file:///mnt/tape \\
     --since 7d
-Run it again, from cron for example: it copies what is new since then. Or let
-a manager do it, with spec.backup.secondaryTargets.
-If the first target is lost, all commands work with the secondary one:
+Backups come from the primary target, and from each fallback that took them;
+--into primary fetches the latter. A copy keeps its key, receipt and signature.
+Run it regularly, or list secondaryTargets in the document for a manager.
+To repair a plaintext target from encrypted copies, give --identity.
+Copies are deleted only by the `retention` of their own target.
+The document's copy.maxAge applies unless you give --into, --since or --until.
+If the primary target is lost, every command works with the secondary one:
   bao-backup restore --target s3://backups-elsewhere --latest
 """
 
@@ -57,16 +61,16 @@ If the first target is lost, all commands work with the secondary one:
 @click.option(
     "--into",
     metavar="URL|NAME",
-    help="Where copies go: in the form of --target, or a target of the document. Default: its secondary one.",
+    help="Destination: a URL, a folder, or the name of a target. Default: the secondary target.",
 )
 @click.option(
     "--into-credentials",
     type=click.Path(path_type=Path, file_okay=False),
     help="Folder with the credentials of the secondary target. Default: the environment.",
 )
-@encrypt_option("plain backups on their way to the URL of --into")
+@encrypt_option("the copies in the URL of --into")
 @time_options
-@click.option("--timeout", metavar="DURATION", help="Leave the rest to the next run after this time.")
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. The next run continues.")
 @result_option
 @quiet_option
 @announced("copy")
@@ -81,15 +85,9 @@ def copy_command(
     result: Path | None,
     quiet: bool,
 ) -> int:
-    """Copy the good backups of a cluster into a secondary target, where they are missing or damaged.
+    """Copy a cluster's good backups into a secondary target.
 
-    They come from the primary target, and from each fallback that took them itself; --into primary fetches
-    those. Each backup is verified on the way, and keeps its key, its receipt and its signature.
-
-    A target without recipients is repaired from encrypted copies with --identity.
-
-    Only the `retention` of one of `secondaryTargets` deletes backups. The `maxAge` of `copy` applies unless
-    --into, --since or --until is given.
+    Only backups that are missing or damaged there are copied. Each is verified on the way.
     """
     destination: list[str] = []  # `load` finds its name, in another thread
     announce_targets(destination)
@@ -109,7 +107,7 @@ def copy_command(
             raise ConfigurationError("copy backups", "--into-credentials needs --into", hint=hint)
         wanted = selection if into else copies_with(selected.spec, selection, datetime.now(UTC))
         if wanted != selection and not quiet:
-            print_message("spec.backup.copy.maxAge leaves older backups out; --since copies them, too")
+            print_message("spec.backup.copy.maxAge excludes older backups; give --since to copy them, too")
         settings = _settings_for(selected, into, source)
         if settings is not None and settings.secondary is not None:
             destination.append(settings.secondary.name)
@@ -128,6 +126,8 @@ def copy_command(
             reporter=reporter,
         )
     announce(ended)
+    if not done.verdicts and done.error is None and not quiet:
+        print_message("nothing to copy")
     possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
     return print_verdicts(done.verdicts, done.error, possible, output=output, quiet=quiet)
 

@@ -8,6 +8,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import Snapshots
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
 from bao_backup.core.text import count_in_words, size_in_words
@@ -30,6 +31,8 @@ EPILOG = """\b
 Examples:
   bao-backup diff --config clusters.yaml 5c7ad90e latest
   bao-backup diff before.snap after.snap
+Only the receipt of a backup is read, if it has one. To compare the secrets
+themselves, use `bao-backup secrets diff`.
 """
 
 
@@ -51,8 +54,7 @@ class _Side(Value, frozen=True, kw_only=True, omit_defaults=False):
 def diff_command(*, source: ClusterSelection, output: str, first: str, second: str, quiet: bool) -> None:
     """Show what changed from A to B: mounts, entries, seal, unseal keys, version.
 
-    A and B are files on this machine, or backups in the store: a key, or "latest". Of a backup with a
-    receipt, only that is read. No unseal key is needed. `secrets diff` compares single secrets.
+    A and B are files, or backups: an ID from `list`, a key, or "latest". No unseal keys are needed.
     """
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
@@ -63,8 +65,10 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
             return sources, list(map(_read, sources))
 
         sources, (before, after) = snapshots.read(read_both)
-    if unread := dict.fromkeys(each.stored.key.rpartition("/")[2] for each in sources if each.receipt):
-        print_message(f"only the receipt of {' and '.join(unread)} is read: bao-backup verify reads a backup")
+    if unread := dict.fromkeys(short_name(each.stored.key) for each in sources if each.receipt):
+        print_message(
+            f"only the receipt of {' and '.join(unread)} was read: bao-backup verify reads the backup itself"
+        )
     changes = area_changes(before.inventory, after.inventory)
     parts = part_changes(before.inventory, after.inventory)
     if output == "json":
@@ -86,9 +90,9 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
     print_message(f"{count_in_words(len(changes), 'area')} changed")
     for side in (before, after):
         if not side.inventory.complete:
-            print_message(f"warning: {side.name} has records of an unknown form, which are not counted")
+            print_message(f"warning: {side.name} has records in an unknown format, which are not counted")
         elif side.inventory.parts is None:
-            print_message(f"{side.name} has no counts of KV 2 values and of mounts in namespaces")
+            print_message(f"{side.name} does not count KV 2 values or the mounts in namespaces")
 
 
 def _read(source: SnapshotSource) -> _Side:
@@ -96,7 +100,10 @@ def _read(source: SnapshotSource) -> _Side:
     receipt = source.receipt
     if receipt is not None:
         if receipt.size != source.stored.size:
-            print_message(f"warning: {receipt.key} has another size than its receipt: run bao-backup verify")
+            print_message(
+                f"warning: the size of {receipt.key} differs from its receipt: "
+                f"run bao-backup verify {short_name(receipt.key)}"
+            )
         return _Side(name=receipt.key, snapshot=receipt.snapshot, inventory=receipt.inventory)
     contents = read_contents(source)
     return _Side(name=source.stored.key, snapshot=contents.meta, inventory=contents.inventory)
@@ -108,7 +115,7 @@ _FACTS = ("raft index", "servers", "newest version", "seal", "key generation", "
 def _facts(side: _Side) -> tuple[str, ...]:
     inventory = side.inventory
     return (
-        side.name.rpartition("/")[2],
+        short_name(side.name).rpartition("/")[2],
         str(side.snapshot.index),
         ", ".join(sorted(server.id for server in side.snapshot.servers)),
         inventory.server_version,

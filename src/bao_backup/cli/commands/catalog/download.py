@@ -23,8 +23,7 @@ from bao_backup.wiring import identities_in, stopped_by_signals
 EPILOG = """\b
 Examples:
   bao-backup download --config clusters.yaml latest vault.snap
-  bao-backup download --config clusters.yaml \\
-    2026-11-22T02-00-00Z-5c7ad90e.snap vault.snap
+  bao-backup download --config clusters.yaml 5c7ad90e vault.snap
   bao-backup download --target s3://backups --credentials ./keys \\
     --cluster default/vault latest vault.snap
 `operator raft snapshot restore FILE` of OpenBao and Vault accepts the file.
@@ -38,7 +37,9 @@ Examples:
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--overwrite", is_flag=True, help="Replace FILE if it exists.")
 @click.option(
-    "--unverified", is_flag=True, help="Copy the bytes without any check: for an encoded or damaged snapshot."
+    "--unverified",
+    is_flag=True,
+    help="Skip all checks, to get an encoded or damaged snapshot as it is stored.",
 )
 @output_option
 @quiet_option
@@ -52,9 +53,9 @@ def download_command(
     output: str,
     quiet: bool,
 ) -> None:
-    """Download the backup KEY (or "latest") into FILE. Only its owner may read FILE.
+    """Download a backup into FILE, which only its owner can read.
 
-    FILE appears only after the whole backup is verified.
+    BACKUP is an ID from `list`, a key, or "latest". FILE appears only after the whole backup is verified.
     """
     check_new_file(file, overwrite=overwrite, option="--overwrite")
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
@@ -69,7 +70,7 @@ def download_command(
             copies = find_copies(source, key, context)[1]
             contents = download_to(file, copies, context, overwrite=overwrite)
             key = copies.current.backup.key
-            size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, proven"
+            size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, verified"
     fields = {
         "key": key,
         "file": click.format_filename(file),

@@ -33,7 +33,7 @@ Examples:
 @selection_options
 @identity_option
 @output_option
-@click.argument("what", metavar="FILE|KEY")
+@click.argument("what", metavar="FILE|BACKUP")
 @click.option(
     "--keys",
     is_flag=True,
@@ -50,7 +50,7 @@ def inspect_command(
 ) -> None:
     """Verify a snapshot and show its contents: index, servers, version, seal, entries by area.
 
-    FILE|KEY is a file on this machine, or a backup's key (or "latest") in the store.
+    FILE is a snapshot on this machine. BACKUP is an ID from `list`, a key, or "latest".
     """
     with ExitStack() as stack:
         contents, listed = _prove(what, source, stack, keys=keys, quiet=quiet)

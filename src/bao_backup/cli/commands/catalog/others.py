@@ -18,7 +18,10 @@ def list_others(target: OpenTarget, output: str) -> None:
         return
     rows = [(time_in_words(each.modified), size_in_words(each.size), each.key) for each in found]
     print_table(("STORED", "SIZE", "KEY"), rows, right=("SIZE",))
+    if not found:
+        print_message(f"no snapshots of other tools found in {target.location}")
+        return
     print_message(
-        f"{count_in_words(len(found), 'object')} in {target.location} with a name like a snapshot's; "
-        "none was read: bao-backup inspect KEY checks one"
+        f"{count_in_words(len(found), 'object')} in {target.location} named like a snapshot; "
+        "none was read: bao-backup inspect KEY verifies one"
     )

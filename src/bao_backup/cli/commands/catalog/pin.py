@@ -28,6 +28,9 @@ PIN_EPILOG = """\b
 Examples:
   bao-backup pin --config clusters.yaml latest --reason "before the migration"
   bao-backup pin --config clusters.yaml 5c7ad90e --until 2027-03-31
+A pin is a small object beside the backup. It also exempts the backup from the
+store's lifecycle rules, or warns that it cannot. Anyone with delete permission
+can still delete the backup: only an object lock prevents that.
 """
 UNPIN_EPILOG = """\b
 Examples:
@@ -35,25 +38,28 @@ Examples:
 """
 
 reason_option = click.option(
-    "--reason", default="", metavar="TEXT", help="The reason, for other people: show and report print it."
+    "--reason", default="", metavar="TEXT", help="Why you do this. `show` and `report` print it."
 )
 
 
 @click.command("pin", epilog=PIN_EPILOG)
 @selection_options
 @key_argument
-@click.option("--until", metavar="TIME", help="Date, time, or duration from now (90d). Default: for ever.")
+@click.option(
+    "--until",
+    metavar="TIME",
+    help="End of the pin: a date, a time, or a duration such as 90d. Default: forever.",
+)
 @reason_option
 @output_option
 def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason: str, output: str) -> None:
-    """Protect the backup KEY from retention.
+    """Protect a backup from retention.
 
-    This writes a small object beside the backup. It also exempts the backup from the store's lifecycle rules,
-    or warns that it cannot. A pin does not stop people who may delete objects. An object lock does.
+    BACKUP is an ID from `list`, a key, or "latest".
     """
     now = datetime.now(UTC)
-    end = FOREVER if until is None else parse_future(until, now)
-    selected = select_backups(source, key="" if source.target else key, stand_in=False)
+    end = FOREVER if until in {None, "forever", "for ever"} else parse_future(until or "", now)
+    selected = select_backups(source, key=key, others=False, stand_in=False)
     backup = selected.find(key)
     if backup.lost:
         hint = selected.describe_repair(backup.key) or "bao-backup list shows the other backups"
@@ -71,8 +77,11 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
 @reason_option
 @output_option
 def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
-    """Let retention delete the backup KEY again. The next copy repeats this in the secondary target."""
-    selected = select_backups(source, key="" if source.target else key, stand_in=False)
+    """Remove a backup's pin, so that retention may delete it.
+
+    BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary target, too.
+    """
+    selected = select_backups(source, key=key, others=False, stand_in=False)
     backup = selected.find(key)
     if backup.pinned_until is None:
         raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned")
@@ -89,8 +98,8 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
         pruner=pruner_of(source, selected.target_name),
     ):
         print_message(f"warning: {warning}")
-    print_result(output, f"{backup.key}\nnot pinned any more", {"key": backup.key, "pinnedUntil": None})
+    print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
 
 
 def _until(end: datetime) -> str:
-    return "for ever" if end == FOREVER else f"until {time_in_words(end)}"
+    return "forever" if end == FOREVER else f"until {time_in_words(end)}"

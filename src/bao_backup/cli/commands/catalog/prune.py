@@ -15,7 +15,7 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
-from bao_backup.core.catalog.names import Task
+from bao_backup.core.catalog.names import Task, short_name
 from bao_backup.core.catalog.retention import Plan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -44,6 +44,10 @@ Examples:
   bao-backup prune --config clusters.yaml
   bao-backup prune --target s3://backups --cluster default/vault \\
     --keep-daily 7 --keep-monthly 12 --time-zone Europe/Berlin --dry-run
+Without rules in options, each target that has a policy is pruned.
+Backups without a receipt, such as those of the OpenBao operator, are an
+exception: they do not count for the other rules, and only --max-age deletes
+them, once they are a day old and there are --min-keep good backups.
 """
 _COUNTS = ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "min_keep")
 
@@ -68,12 +72,14 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
         help="Time zone of days, weeks and months, e.g. Europe/Berlin. Default: the document's, or UTC.",
     )(with_policy)
     with_policy = click.option(
-        "--max-age", metavar="DURATION", help="Drop older backups, e.g. 168h. Keep rules take precedence."
+        "--max-age",
+        metavar="DURATION",
+        help="Delete backups older than this, e.g. 7d. Keep rules take precedence.",
     )(with_policy)
     for name in reversed(_COUNTS):
         words = {
             "max_count": "Keep the newest N. Any --max or --keep option replaces all rules of the document.",
-            "min_keep": "Never drop the newest N proven backups, whatever the rules say. Default: the"
+            "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
             " document's, or 1.",
         }
         unit = name.removeprefix("keep_").replace("daily", "day").removesuffix("ly")
@@ -89,7 +95,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def _age(text: str) -> timedelta:
     age = parse_duration(text)
     if age <= timedelta():
-        raise ConfigurationError(f"read --max-age {text!r}", "expected a duration of more than 0")
+        raise ConfigurationError(f"read --max-age {text!r}", "expected a positive duration")
     return age
 
 
@@ -101,10 +107,10 @@ def _age(text: str) -> timedelta:
     "--cluster-id",
     default="",
     metavar="ID",
-    help="Prune the backups of this cluster id, if clusters share the folder. Default: the newest backup's.",
+    help="If clusters share the folder, prune the one with this ID. Default: that of the newest backup.",
 )
-@click.option("--dry-run", is_flag=True, help="Print the plan with its reasons, and delete nothing.")
-@click.option("--timeout", metavar="DURATION", help="Leave the rest to the next prune after this time.")
+@click.option("--dry-run", is_flag=True, help="Show what would be deleted and why, without deleting.")
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. The next prune continues.")
 @result_option
 @quiet_option
 @announced("prune")
@@ -120,17 +126,17 @@ def prune_command(
     result: Path | None,
     quiet: bool,
 ) -> int:
-    """Apply the retention policy to the cluster's backups, and print the reason for each decision.
+    """Delete the backups that the retention policy does not keep, and show why.
 
-    Without rules in options, each target with a policy is pruned. The newest proven backup is never dropped.
-    Files with other names are never deleted.
+    The newest good backup is never deleted. Nor are other tools' files, except the OpenBao operator's
+    backups, which are named like ours.
     """
 
     def load() -> PruneOrder:
         selected = select_backups(source, Task.PRUNE)
         policy = retention_with(selected.retention, selected.spec, given)
         if output == "table" and not quiet and policy is not None and _has_keep_rules(policy):
-            print_message(f"keep rules count in the time zone {policy.time_zone}")
+            print_message(f"keep rules use the time zone {policy.time_zone}")
         return PruneOrder(selected, policy, cluster_id)
 
     def show(justified: JustifiedPlan) -> None:
@@ -174,15 +180,17 @@ def _has_keep_rules(policy: RetentionPolicy) -> bool:
 
 
 def _print_plan(plan: Plan) -> None:
+    if not plan.decisions:
+        print_message("nothing to prune: the cluster has no backups in this target")
     rows = [
         (
             "keep" if decision.keep else "drop",
             time_in_words(decision.backup.taken),
             size_in_words(decision.backup.size),
-            decision.backup.key.rpartition("/")[2],
+            short_name(decision.backup.key),
             decision.why,
         )
         for decision in plan.decisions
     ]
-    columns = ("PLAN", "TAKEN", "SIZE", "NAME", "WHY")
+    columns = ("PLAN", "TAKEN", "SIZE", "ID", "WHY")
     print_table(columns, rows, right=("SIZE",), text="WHY", optional=("TAKEN", "SIZE"))

@@ -42,6 +42,9 @@ Examples:
   bao-backup report --config clusters.yaml --output html > backups.html
   bao-backup report --target s3://backups --cluster default/vault \\
     --trusted-key signing.pub --output json
+The report is built from the store alone, including its history of deleted
+backups. With trusted keys, only signed statements count, and the report names
+the key of each signature.
 """
 
 
@@ -53,22 +56,18 @@ Examples:
     type=click.Choice(["table", "json", "html"]),
     default="table",
     show_default=True,
-    help="A table, JSON for machines, or one HTML page for an auditor.",
+    help="Output format. html is a single page for an auditor.",
 )
 @click.option(
     "--since",
     default="90d",
     show_default=True,
     metavar="TIME",
-    help="The beginning: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
+    help="Start of the period: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
 )
 @each_target(lambda options, _: options["output"] != "html")
 def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
-    """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO.
-
-    The report comes from the store alone, where the history keeps the evidence of deleted backups. With
-    trusted keys, only what one of them signed counts, and the report names the key of each signature.
-    """
+    """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO."""
     now = datetime.now(UTC)
     begin = parse_moment(since, now)
     if begin >= now:
@@ -114,6 +113,8 @@ def _print_page(source: ClusterSelection, report_of: Callable[[ClusterSelection]
 def _print(report: Report) -> None:
     print_pairs(summary(report))
     write_out("")
+    if not report.backups:
+        write_out("No stored backup was taken in this period.")
     print_table(
         COLUMNS,
         [cells(backup) for backup in report.backups],

@@ -36,9 +36,12 @@ Examples:
   bao-backup scrub --config clusters.yaml
   bao-backup scrub --config clusters.yaml --max-bytes 50000000000
   bao-backup scrub --target s3://backups --cluster default/vault --dry-run
-Run it once a day. The exit code is that of the first backup that failed: 6
-when its bytes are wrong.
+Run it once a day. The time of each check is recorded beside the backup.
+A damaged backup no longer counts, neither as "latest" nor for retention.
+The document's `scrub` sets the defaults of --every-days and --max-bytes.
+The exit code is that of the first backup that failed: 6 if it is damaged.
 """
+_NOTHING_DUE = "no backup is due for verification; bao-backup verify --all reads all of them now"
 
 
 @click.command("scrub", epilog=EPILOG)
@@ -50,17 +53,17 @@ when its bytes are wrong.
     default=DEFAULT_EVERY_DAYS,
     show_default=True,
     metavar="DAYS",
-    help="Read each backup at least once in so many days.",
+    help="Verify each backup at least this often.",
 )
 @click.option(
     "--max-bytes",
     type=click.IntRange(min=0),
     default=0,
     metavar="BYTES",
-    help="Read at most so much now, but always one backup. 0: no limit.",
+    help="Limit on the bytes read in this run; at least one backup is read. 0: no limit.",
 )
-@click.option("--timeout", metavar="DURATION", help="Leave the rest to the next scrub after this time.")
-@click.option("--dry-run", is_flag=True, help="Print which backups are due, and read none.")
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. The next scrub continues.")
+@click.option("--dry-run", is_flag=True, help="Show which backups are due, without reading them.")
 @result_option
 @quiet_option
 @announced("scrub")
@@ -76,12 +79,7 @@ def scrub_command(
     result: Path | None,
     quiet: bool,
 ) -> int:
-    """Read stored backups again, those longest unread first, and verify them.
-
-    The time of each reading is written beside the backup. A damaged backup does not count as good any more:
-    not as "latest", and not for retention. The defaults of --every-days and --max-bytes are those of the
-    document's `scrub`, if it has one.
-    """
+    """Verify the backups that are due, the least recently verified first."""
     given_as = click.get_current_context().get_parameter_source
     options = {"every_days": every_days, "max_bytes": max_bytes}
     given = {name: value for name, value in options.items() if given_as(name) is not ParameterSource.DEFAULT}
@@ -122,13 +120,17 @@ def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
         ] + [("Archived", "-", key, "not checked: thaw it first") for key in outcome.archived]
         print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
     if not quiet:
-        print_message(summary_of(outcome))
+        idle = not (outcome.backups or outcome.postponed or outcome.archived or outcome.damaged)
+        print_message(_NOTHING_DUE if idle else summary_of(outcome))
 
 
 def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     if output == "json":
         archived = {"archived": plan.archived} if plan.archived else {}
         print_json({"due": plan.chosen, "postponed": plan.postponed, "overdue": plan.overdue, **archived})
+        return
+    if not (plan.chosen or plan.postponed or plan.archived):
+        print_message(_NOTHING_DUE)
         return
     rows = [
         (size_in_words(backup.size), age_in_words(last_read(backup, now), now), backup.key)
@@ -137,5 +139,5 @@ def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     print_table(("SIZE", "LAST READ", "KEY"), rows, right=("SIZE",))
     size = size_in_words(sum(backup.size for backup in plan.chosen))
     chosen = count_in_words(len(plan.chosen), "backup")
-    left = f"{len(plan.postponed)} later" + (f", {len(plan.archived)} archived" if plan.archived else "")
-    print_message(f"{chosen} to read ({size}), {left}; a dry run reads none")
+    left = f"{len(plan.postponed)} deferred" + (f", {len(plan.archived)} archived" if plan.archived else "")
+    print_message(f"{chosen} to read ({size}), {left}; this was a dry run")

@@ -17,7 +17,8 @@ from bao_backup.cli.selection.target import (
 )
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.holds import MARKS, RELEASES, Hold, HoldKind, Release, is_held_by, marked_backups
-from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.levels import Level
+from bao_backup.core.catalog.names import named_statements, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
@@ -36,13 +37,13 @@ from bao_backup.terminal.output import (
 )
 
 #: What the run checked in the store after the upload, for people.
-_CHECKED = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read again"}
+_CHECKED = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read back"}
+_LEVELS = {VerifyLevel.HEAD: Level.STORED, VerifyLevel.FULL: Level.VERIFIED}
 
 SHOW_EPILOG = """\b
 Examples:
   bao-backup show --config clusters.yaml latest
-  bao-backup show --config clusters.yaml --output json \\
-    2026-11-22T02-00-00Z-5c7ad90e.snap
+  bao-backup show --config clusters.yaml 5c7ad90e --output json
   bao-backup show --target s3://backups --cluster default/vault latest
 """
 
@@ -52,15 +53,24 @@ Examples:
 @output_option
 @key_argument
 def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
-    """Show the receipt of the backup KEY: a full key, its last part, its short id, or "latest"."""
-    selected = select_backups(source, key="" if source.target else key, tiers=True, stand_in=key == LATEST)
+    """Show a backup's receipt, and what keeps it from being deleted.
+
+    BACKUP is an ID from `list`, a key, or "latest". The snapshot itself is not read: `inspect` does that.
+    """
+    selected = select_backups(source, key=key, others=False, tiers=True, stand_in=key == LATEST)
     backup = selected.find(key)
     if not backup.proven and not backup.damaged:
         raise ObjectNotFoundError(
             f"read the receipt of {backup.key}",
-            "the backup has no receipt, so it is unproven",
+            "the backup is missing, and only its receipt is left"
+            if backup.lost
+            else "the backup has no receipt",
             hint=selected.describe_holder(backup.key)
-            or f"bao-backup verify {backup.key.rpartition('/')[2]} verifies it and writes its receipt",
+            or (
+                "bao-backup list shows the other backups"
+                if backup.lost
+                else f"bao-backup verify {short_name(backup.key)} verifies the backup and writes its receipt"
+            ),
         )
     receipt = read_receipt(selected.store, backup.key)
     backups = selected.backups()
@@ -76,6 +86,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     print_pairs(
         (
             ("key", receipt.key),
+            ("id", short_name(receipt.key)),
             ("moved from", str(receipt.moved_from) if receipt.moved else ""),
             ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
             ("sha256", receipt.sha256),
@@ -85,7 +96,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
             ("taken", time_in_words(receipt.taken)),
             ("duration", duration_in_words(took) if took is not None else "-"),
             ("trigger", receipt.trigger or "adopted"),
-            ("verified", f"{_CHECKED[verified.level]} at {time_in_words(verified.time)}"),
+            (_LEVELS[verified.level], f"{_CHECKED[verified.level]} at {time_in_words(verified.time)}"),
             ("archived", "yes: bao-backup download prints the command that thaws it" * backup.archived),
             ("pinned until", _pinned(backup)),
             *(_pair(hold, backup) for hold in holds),
@@ -117,7 +128,7 @@ def _holds(
 
 def _pair(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
     if hold.backup != backup.key:
-        return "kept for", f"{hold.backup.rpartition('/')[2]}, which has {hold.kind} {hold.words}"
+        return "kept for", f"{short_name(hold.backup)}, which has {hold.kind} {hold.words}"
     return "kept" if hold.kind in {HoldKind.UNKNOWN, HoldKind.CLASS} else hold.kind, hold.words
 
 
@@ -126,12 +137,12 @@ def _releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Relea
         try:
             yield read_release(selected.store, name, selected.trusted)
         except (VerificationError, ObjectNotFoundError, ObjectArchivedError) as error:
-            print_message(f"warning: the statement that it was {name.what} does not count: {error.why}")
+            print_message(f"warning: ignoring the statement that the backup was {name.what}: {error.why}")
 
 
 def _pinned(backup: StoredBackup) -> str:
     until = backup.pinned_until
-    return "" if until is None else "for ever" if until == FOREVER else time_in_words(until)
+    return "" if until is None else "forever" if until == FOREVER else time_in_words(until)
 
 
 def _signature(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[str, str]]:
@@ -140,6 +151,6 @@ def _signature(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[st
         return
     try:
         yield "signed by", f"the trusted key {signer_of(selected.store, receipt, selected.trusted)}"
-        yield "backup before", describe_previous(selected.store, receipt, selected.trusted)
+        yield "previous backup", describe_previous(selected.store, receipt, selected.trusted)
     except VerificationError as error:
         yield "signed by", f"no trusted key: {error.why}"

@@ -2,28 +2,37 @@
 
 from __future__ import annotations
 
+import os
+import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
+from pathlib import Path
 
 import click
 
 from bao_backup.cli.announce import announce, announced
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.command_line import on_command_line
 from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.encryption import identity_option
+from bao_backup.cli.selection.snapshot import has_store, require_store
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
 from bao_backup.core.catalog.selection import Selection
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.catalog.spellings import backup_path
+from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.text import size_in_words
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import VERIFY
 from bao_backup.executor.tasks.verify import VerifyRequest
+from bao_backup.executor.tasks.verify_file import VERIFY_FILE, FileRequest
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
+from bao_backup.flows.catalog.folders import describe_nearby
 from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import (
     output_option,
@@ -40,28 +49,32 @@ EPILOG = """\b
 Examples:
   bao-backup verify --config clusters.yaml latest
   bao-backup verify --config clusters.yaml --all --output json
-  bao-backup verify --target s3://backups --cluster default/vault --all \\
-    --since 168h
-The exit code is that of the first backup that failed: 6 when its bytes are
-wrong. --all fails with 5 when the cluster has no backup at all.
+  bao-backup verify --target s3://backups --all --since 7d
+  bao-backup verify ./vault.snap
+An intact backup without a receipt is adopted: verify writes its receipt.
+A damaged backup no longer counts, neither as "latest" nor for retention.
+The exit code is that of the first backup that failed: 6 if it is damaged.
+With --all, it is 5 if the cluster has no backups.
 """
 _NOT_CHECKED = "Not checked"
+_ID = re.compile(r"[0-9a-f]{8}")
+_RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
 
 
 @click.command("verify", epilog=EPILOG)
 @selection_options
 @identity_option
 @output_option
-@click.argument("key", required=False)
+@click.argument("key", metavar="[FILE|BACKUP]", required=False)
 @click.option(
     "--all",
     "everything",
     is_flag=True,
     help="Verify all backups of the cluster, newest first.",
 )
-@click.option("--unproven", is_flag=True, help="Verify all backups that are unproven or damaged.")
+@click.option("--unproven", is_flag=True, help="Verify all backups that have no receipt or are damaged.")
 @time_options
-@click.option("--timeout", metavar="DURATION", help="End after this time. Default: no limit.")
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. Default: no limit.")
 @quiet_option
 @announced("verify")
 @each_target(lambda options, _: options["key"] is None and options["everything"] != options["unproven"])
@@ -76,20 +89,15 @@ def verify_command(
     timeout: str | None,
     quiet: bool,
 ) -> int:
-    """Read the backup KEY (or "latest", or --all) again, and verify it against its checksums and receipt.
+    """Read a backup again, and verify its checksums and its receipt.
 
-    A complete backup without a receipt is adopted: verify writes its receipt. A damaged one does not count as
-    good any more: not as "latest", and not for retention.
+    BACKUP is an ID from `list`, a key, or "latest". FILE is a snapshot on this machine. No keys are needed.
     """
-    if (key is not None) + everything + unproven != 1:
-        raise ConfigurationError(
-            "choose what to verify", "one of KEY, --all and --unproven is needed", hint="give one of them"
-        )
-    if key is not None and not selection.is_all:
-        why = "--since, --until and --class need --all or --unproven, and cannot select a KEY"
-        raise ConfigurationError("choose what to verify", why, hint="leave them out")
+    _check_options(key, everything + unproven, selection)
 
     def load() -> VerifyRequest:
+        if key not in {None, LATEST, OLDEST, RANDOM}:
+            require_store(key or "", source)
         selected = select_backups(source, key=key or "", stand_in=False)
         stored = selected.backups(reporter)
         if key is not None:
@@ -98,7 +106,8 @@ def verify_command(
             backups = [b for b in selection.of(stored) if everything or not b.proven]
             if everything and not stored:
                 doing = f"verify {selected.store.location}/{selected.prefix}"
-                hint = "correct the target or the cluster; a cluster without backups needs one"
+                hint = describe_nearby(selected.store, selected.prefix)
+                hint = hint or "check the target and the cluster, or run bao-backup backup first"
                 if holder := selected.describe_holder(LATEST):
                     raise ObjectNotFoundError(doing, "there is no backup in this target", hint=holder)
                 raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
@@ -111,18 +120,51 @@ def verify_command(
             selected, backups, identities_in(source.identity_files), passed_over, len(stored)
         )
 
+    is_file = key is not None and _is_file(key, source)
     with reporter_for(quiet=quiet) as reporter:
-        collected, ended = run_task(
-            VERIFY,
-            load,
+        run = partial(
+            run_task,
             seconds=lambda: seconds_of(timeout),
             pause=lambda: longest_pause(source),
             result_file=None,
             reporter=reporter,
         )
-    announce(ended)
+        if is_file:
+            collected, ended = run(
+                VERIFY_FILE, lambda: FileRequest(Path(key or ""), identities_in(source.identity_files))
+            )
+        else:
+            collected, ended = run(VERIFY, load)
+    # A file says nothing about the cluster's backups, so the usual receivers are not told.
+    if not is_file or _RECEIVER_OPTIONS & on_command_line().keys():
+        announce(ended)
+    if not collected.verdicts and collected.error is None and output != "json":
+        if unproven and not quiet:
+            print_message("nothing to verify: no selected backup is damaged or lacks a receipt")
+        return 0
     possible = (VerifyVerdict.PROVEN, VerifyVerdict.ADOPTED, VerifyVerdict.FAILED)
     return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
+
+
+def _check_options(key: str | None, flags: int, selection: Selection) -> None:
+    doing = "choose what to verify"
+    if (key is not None) + flags != 1:
+        why = "exactly one of a backup, --all and --unproven is required"
+        raise ConfigurationError(doing, why, hint="give latest, an ID, a file, --all or --unproven")
+    if key is not None and not selection.is_all:
+        why = "--since, --until and --class need --all or --unproven"
+        raise ConfigurationError(doing, why, hint="omit them, or omit the backup")
+
+
+def _is_file(what: str, source: ClusterSelection) -> bool:
+    """Whether a file is meant. The name of a stored backup stays that, since only its check is recorded."""
+    if not os.path.isfile(what):
+        return False
+    is_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or _ID.fullmatch(what)
+    if is_name and has_store(source) and not what.startswith(("/", ".")):
+        print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{what}"))
+        return False
+    return True
 
 
 def _remarks(verified: VerifiedBackup) -> str:
@@ -130,7 +172,7 @@ def _remarks(verified: VerifiedBackup) -> str:
     message = with_complete_commands(verified.message)
     if verified.decrypted is None:
         return message
-    compared = "not decrypted, only compared with its receipt; --identity checks the snapshot, too"
+    compared = "not decrypted, only compared with its receipt; give --identity to verify the snapshot inside"
     return "; ".join(filter(None, ("decrypted" if verified.decrypted else compared, message)))
 
 

@@ -29,6 +29,7 @@ from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import DOING, RestoreChoice, check_choice, deadline_of
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.selection import parse_moment
+from bao_backup.core.catalog.spellings import key_in
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus, parse_restore
 from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_of` finds their reasons
@@ -189,9 +190,9 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -> Jso
         return {"latest": True}
     if choice.before:
         return {"before": parse_moment(choice.before, now).isoformat().replace("+00:00", "Z")}
-    if "/" in choice.key or backup is None:
+    if backup is None:
         return {"key": choice.key}
-    return {"key": f"{cluster_prefix(backup.target.path_prefix, names.namespace, names.name)}/{choice.key}"}
+    return {"key": key_in(cluster_prefix(backup.target.path_prefix, names.namespace, names.name), choice.key)}
 
 
 # --- the question to a person -------------------------------------------------------------------
