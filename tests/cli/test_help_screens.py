@@ -89,7 +89,7 @@ def test_each_long_list_has_common_options_that_exist():
     long = {path for path, command in TREE.items() if len(command.params) > SHORT_LIST}
     assert long <= COMMON_OPTIONS.keys()
     for path, names in COMMON_OPTIONS.items():
-        assert set(names.split()) - {"--dry-run"} <= options_by_name(TREE[path]).keys(), path
+        assert set(names.split()) <= options_by_name(TREE[path]).keys(), path
     known = {name for command in TREE.values() for name in options_by_name(command)}
     assert TITLES.keys() - known == {"--json", "-h", "--help"}
 

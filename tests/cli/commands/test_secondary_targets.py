@@ -142,7 +142,9 @@ def test_health_counts_a_fallback_and_warns_of_each_target(command, world, confi
     assert health() == (1, {("CopyFailed", "plain")})
     (world.folder / "plain").mkdir()
     assert health() == (1, {("CopyOverdue", "plain")})
-    assert "needs --max-age" in command("health", "--kubernetes", "--target-name", "plain", config=None).out
+    assert (
+        "requires --max-age" in command("health", "--kubernetes", "--target-name", "plain", config=None).out
+    )
 
 
 def test_the_older_field_gets_copies_from_cron(command, world):

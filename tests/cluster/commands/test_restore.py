@@ -179,7 +179,7 @@ def test_what_the_status_shows_of_restores(site: Site) -> None:
     assert (answer.code, answer.err) == (0, "")
     *lines, note = answer.out.splitlines()[3:]
     assert note.startswith("not checked: whether a manager is running")
-    assert lines[0].split() == ["RESTORE", "CLUSTER", "PHASE", "ASKED", "BACKUP", "WHY"]
+    assert lines[0].split() == ["RESTORE", "CLUSTER", "PHASE", "REQUESTED", "BACKUP", "WHY"]
     shown = {line.split()[0].rpartition("/")[2]: line for line in lines[1:]}
     assert set(shown) == {"waits", "done"}
     assert "OperationLocked: it waits: somebody" in shown["waits"]

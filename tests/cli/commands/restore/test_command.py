@@ -471,7 +471,7 @@ def test_a_state_folder_that_is_none(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes", "--state", "nowhere")
     assert (
         answer.code,
-        "the file does not exist; give the manager's folder with --state" in answer.complaint,
+        "the file does not exist; pass the manager's state directory with --state" in answer.complaint,
     ) == (1, True)
 
 

@@ -211,7 +211,7 @@ def _ask(
     else:
         _refuse(
             ("target", "target_name", "credentials", "trusted_keys", "retired"),
-            "a target needs --max-age, such as 26h",
+            "checking a target requires --max-age, such as 26h",
         )
         fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
         if manager is not None:

@@ -18,6 +18,6 @@ def open_state(state: Path, access: Access = Access.READ) -> Database:
         hint = "run this command as the manager's user"
         raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
     if not there:
-        hint = "give the manager's folder with --state, or start bao-backup serve, which creates it"
+        hint = "pass the manager's state directory with --state, or start bao-backup serve to create it"
         raise ConfigurationError(f"open the manager's state {file}", "the file does not exist", hint=hint)
     return Database(file, access)

@@ -170,9 +170,9 @@ def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
         print_table(heads, targets, text="FINDINGS", optional=("LAST SCRUB",))
     if report.restores:
         click.echo()
-        names = ("RESTORE", "CLUSTER", "PHASE", "ASKED", "BACKUP", "WHY")
+        names = ("RESTORE", "CLUSTER", "PHASE", "REQUESTED", "BACKUP", "WHY")
         restores = (_restore_row(each, now) for each in report.restores)
-        print_table(names, restores, text="WHY", optional=("ASKED",))
+        print_table(names, restores, text="WHY", optional=("REQUESTED",))
     for each in report.clusters:
         for event in each.events:
             mark = "!" if event.warning else " "
