@@ -36,9 +36,9 @@ def test_nothing_at_all_is_answered_with_help(command: Command) -> None:
     [
         (
             ["--certificate", __file__],
-            "the PEM has no certificate, or the key does not belong to it; check --certificate",
+            "the PEM file has no certificate, or the key does not match it; check --certificate",
         ),
-        (["--key", __file__], "--key needs --certificate; give --certificate, too"),
+        (["--key", __file__], "--key needs --certificate; add --certificate"),
     ],
 )
 def test_a_dev_server_without_its_certificate_says_so(command: Command, options: list[str], why: str) -> None:

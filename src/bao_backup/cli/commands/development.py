@@ -38,32 +38,32 @@ Examples:
     type=click.IntRange(0),
     metavar="BYTES",
     default=0,
-    help="Make snapshots larger by this size.",
+    help="Add this many bytes to each snapshot.",
 )
 @click.option(
     "--rate",
     type=click.IntRange(0),
     metavar="BYTES",
     default=0,
-    help="Send snapshots at this rate, in bytes per second; 0: no limit.",
+    help="Send snapshots at this many bytes per second. Default: no limit.",
 )
-@click.option("--certificate", type=click.Path(path_type=Path), help="Serve TLS with this PEM.")
+@click.option("--certificate", type=click.Path(path_type=Path), help="Serve TLS with this PEM certificate.")
 @click.option(
     "--key",
     type=click.Path(path_type=Path),
-    help="The certificate's key, if in another PEM file.",
+    help="Private key of the certificate, if it is in a separate file.",
 )
 @verbose_option
 def dev_server_command(
     *, port: int, padding: int, rate: int, certificate: Path | None, key: Path | None
 ) -> None:
-    """Serve a part of OpenBao's API on loopback, with real snapshot archives, until Ctrl-C.
+    """Run a stand-in for OpenBao on localhost, to try bao-backup offline. Ctrl-C stops it.
 
-    Use this server to try bao-backup offline, and for tests. It is not OpenBao. It stores nothing on disk. Do
-    not put real secrets into it.
+    This is not OpenBao: it implements only a part of the API, but serves real snapshot archives. It stores
+    nothing on disk. Do not put real secrets into it.
     """
     if key is not None and certificate is None:
-        raise ConfigurationError("serve TLS", "--key needs --certificate", hint="give --certificate, too")
+        raise ConfigurationError("serve TLS", "--key needs --certificate", hint="add --certificate")
     for file in filter(None, (certificate, key)):
         if not os.path.exists(file):
             why = f"{shown_name(file)} does not exist"
@@ -82,9 +82,9 @@ def dev_server_command(
             key=key,
         )
     except ssl.SSLError as error:
-        why = "the PEM has no certificate, or the key does not belong to it"
+        why = "the PEM file has no certificate, or the key does not match it"
         raise ConfigurationError("serve TLS", why, hint="check --certificate and --key") from error
     except OSError as error:
         hint = "choose another --port" if error.errno == errno.EADDRINUSE else "check --certificate and --key"
         why = (error.strerror or "failed").lower()
-        raise ConfigurationError(f"serve on port {port} of loopback", why, hint=hint) from error
+        raise ConfigurationError(f"listen on local port {port}", why, hint=hint) from error

@@ -41,7 +41,7 @@ waits for running backups. A second SIGTERM aborts them.
     type=click.Path(path_type=Path),
     envvar="BAO_BACKUP_CONFIG",
     required=True,
-    help="File or folder with OpenBaoCluster documents.",
+    help="Configuration file or folder. It holds OpenBaoCluster documents.",
 )
 @secrets_option
 @state_option()

@@ -72,7 +72,7 @@ def _describe_range(kind: click.IntRange | click.FloatRange) -> str:
 
 
 def _placeholder(option: click.Option, name: str, context: click.Context) -> str:
-    if isinstance(option.type, click.Choice) and not option.metavar:
+    if isinstance(option.type, click.Choice):
         return option.make_metavar(context).strip("[]{}")
     if isinstance(option.type, click.IntRange) and not option.metavar:
         return "N"

@@ -64,7 +64,8 @@ def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
         click.option(
             "--since",
             metavar="TIME",
-            help="Only backups taken since: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 36h or 3d (ago).",
+            help="Only backups taken since TIME. TIME is 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or an age"
+            " such as 36h or 3d.",
         ),
     ):
         with_selection = option(with_selection)

@@ -54,7 +54,7 @@ secrets_option = click.option(
     "--secrets",
     type=click.Path(path_type=Path, file_okay=False),
     envvar="BAO_BACKUP_SECRETS",
-    help="Folder with one folder for each Secret. Default: `secrets` beside the configuration.",
+    help="Folder with a subfolder for each Secret. Default: `secrets` beside the configuration.",
 )
 
 
@@ -66,14 +66,14 @@ def source_options(command: F) -> F:
             "-c",
             type=click.Path(path_type=Path),
             envvar="BAO_BACKUP_CONFIG",
-            help="File or folder with OpenBaoCluster documents; - for standard input. Default:"
-            " BAO_BACKUP_CONFIG.",
+            help="Configuration file or folder; - for standard input. It holds OpenBaoCluster documents."
+            " Default: BAO_BACKUP_CONFIG.",
         ),
         click.option(
             "--cluster",
             metavar="[NAMESPACE/]NAME",
             envvar="BAO_BACKUP_CLUSTER",
-            help="The cluster in the configuration or target. Default: the only one there; with --target,"
+            help="The cluster to use, if there are several. Default: the only one; with --target,"
             " `backup` and `check` use default/openbao.",
         ),
         secrets_option,
@@ -144,8 +144,9 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         "--target",
         metavar="URL",
         envvar="BAO_BACKUP_TARGET",
-        help=f"Location of the backups, without a document: {', '.join(each.facts.url for each in Provider)},"
-        " or a folder; ?endpoint=URL&region=NAME&pathStyle=true if needed.",
+        help="Bucket URL or folder, instead of --config. URLs:"
+        f" {', '.join(each.facts.url for each in Provider)}. Add ?endpoint=URL&region=NAME&pathStyle=true"
+        " if needed.",
     )
     named = click.option(
         "--target-name",
@@ -164,7 +165,7 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         "trusted_keys",
         type=click.Path(path_type=Path, dir_okay=False),
         multiple=True,
-        help="Public key in PEM: only backups that it signed count. Repeatable. Default: the document's.",
+        help="Trust only backups signed with this public key (PEM). Repeatable. Default: the document's.",
     )
     return source_options(target(named(credentials(trusted(with_source)))))
 

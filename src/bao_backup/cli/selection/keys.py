@@ -53,8 +53,8 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
             "--kms",
             metavar="KEY",
             multiple=True,
-            help="The seal's key in AWS KMS (its ARN), Google Cloud KMS (projects/...) or Azure Key Vault"
-            " (https://VAULT.vault.azure.net/keys/KEY).",
+            help="Cloud KMS key of an auto-unseal. Use its ARN for AWS, projects/... for Google Cloud, or"
+            " its URL for Azure Key Vault (https://VAULT.vault.azure.net/keys/KEY).",
         ),
         click.option(
             "--namespace-keys",
@@ -85,14 +85,14 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
             type=file,
             multiple=True,
             metavar="FILE",
-            help="File with the key of a static seal: 32 bytes, raw or in hex or base64.",
+            help="File with the key of a static seal. The key has 32 bytes: raw, hex or base64.",
         ),
         click.option(
             "--unseal-keys",
             metavar="FILE|-",
             multiple=True,
-            help="File or folder with the unseal keys: one per line, the output of operator init, or a"
-            " Secret; - prompts for them without echo. Repeatable.",
+            help="File with the unseal keys, or - to enter them. Accepts one key per line, the output of"
+            " operator init, a Secret, or a folder. Repeatable.",
         ),
     ):
         with_keys = option(with_keys)

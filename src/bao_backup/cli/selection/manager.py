@@ -23,7 +23,7 @@ _LIBRARIES = {"aiohttp", "kubernetes_asyncio"}
 
 
 def state_option(
-    use: str = "The state directory of the manager and its runs.",
+    use: str = "State directory of `serve`.",
 ) -> Callable[[_Command], _Command]:
     """Add --state. `use` is what the help says about the folder."""
     return click.option(
@@ -64,7 +64,7 @@ def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that select an API server. Without them, the command gets None."""
 
     @click.option(
-        "--kubernetes", is_flag=True, envvar="BAO_BACKUP_KUBERNETES", help="Use the manager on Kubernetes."
+        "--kubernetes", is_flag=True, envvar="BAO_BACKUP_KUBERNETES", help="Use the operator on Kubernetes."
     )
     @click.option("--kubeconfig", metavar="FILE", default="", help="Kubeconfig to use. Implies --kubernetes.")
     @click.option(

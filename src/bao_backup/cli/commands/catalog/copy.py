@@ -43,14 +43,16 @@ Examples:
   bao-backup copy --config clusters.yaml --into s3://backups-elsewhere
   bao-backup copy --target s3://backups/team-a --into file:///mnt/tape \\
     --since 7d
+
+If the primary target is lost, every command works with the secondary one:
+  bao-backup restore --target s3://backups-elsewhere --latest
+
 Backups come from the primary target, and from each fallback that took them;
 --into primary fetches the latter. A copy keeps its key, receipt and signature.
 Run it regularly, or list secondaryTargets in the document for a manager.
 To repair a plaintext target from encrypted copies, give --identity.
 Copies are deleted only by the `retention` of their own target.
 The document's copy.maxAge applies unless you give --into, --since or --until.
-If the primary target is lost, every command works with the secondary one:
-  bao-backup restore --target s3://backups-elsewhere --latest
 """
 
 

@@ -38,7 +38,7 @@ Examples:
 """
 
 reason_option = click.option(
-    "--reason", default="", metavar="TEXT", help="Why you do this. `show` and `report` print it."
+    "--reason", default="", metavar="TEXT", help="Reason to record. `show` and `report` print it."
 )
 
 

@@ -91,7 +91,7 @@ def verify_command(
 ) -> int:
     """Read a backup again, and verify its checksums and its receipt.
 
-    BACKUP is an ID from `list`, a key, or "latest". FILE is a snapshot on this machine. No keys are needed.
+    BACKUP is an ID from `list`, a key, or "latest". FILE is a local snapshot. No unseal keys are needed.
     """
     _check_options(key, everything + unproven, selection)
 

@@ -89,8 +89,8 @@ def _options(command: Any) -> Any:
             "--before",
             metavar="TIME",
             default="",
-            help="Restore the newest good backup before TIME: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or an"
-            " age such as 36h or 3d.",
+            help="Restore the newest good backup before TIME. TIME is 2026-11-22T02:00:00Z, 2026-11-22"
+            " (UTC), or an age such as 36h or 3d.",
         ),
         click.option("--from", "file", type=file, help="Restore the snapshot in this file."),
         click.option("--dry-run", is_flag=True, help="Run all checks and show the plan, but change nothing."),
@@ -212,10 +212,10 @@ def _options(command: Any) -> Any:
 def restore_command(
     invocation: Invocation, /, *, source: ClusterSelection, manager: ManagerSelection | None, **given: Any
 ) -> int:
-    """Restore BACKUP (an ID, a key, a file, or latest) into a cluster.
+    """Restore BACKUP (an ID, a key, a file, or latest). This overwrites everything in the cluster.
 
-    This overwrites everything in the cluster. The command verifies the backup, asks for confirmation, and
-    takes a safety backup of the current data first.
+    The command verifies the backup, asks for confirmation, and takes a safety backup of the current data
+    first.
     """
     output, result, dry_run = given["output"], given["result"], given["dry_run"]
     check_empty(_DOING, given)
