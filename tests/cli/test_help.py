@@ -58,9 +58,9 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("list --output xml", "'xml' is not one of 'table', 'json'"),
         ("list surplus", "got unexpected extra argument (surplus)"),
         ("list --state good", "'good' is not one of 'stored', 'unproven'"),
-        ("show", "missing argument 'KEY'"),
+        ("show", "missing argument 'BACKUP'"),
         ("download latest", "missing argument 'FILE'"),
-        ("inspect", "missing argument 'FILE|KEY'"),
+        ("inspect", "missing argument 'FILE|BACKUP'"),
         ("verify", "one of a backup, --all and --unproven is required"),
         ("verify latest --all", "one of a backup, --all and --unproven is required"),
         ("serve", "missing option '--config'"),
@@ -78,4 +78,4 @@ def test_wrong_usage_is_exit_1_and_one_line(command: Command, arguments: str, wh
     assert answer.err.splitlines() == [answer.complaint]
     assert answer.complaint.startswith("bao-backup: InvalidConfiguration: ")
     assert why.lower() in answer.complaint.lower()
-    assert answer.complaint.endswith(" --help") or "give one of them" in answer.complaint
+    assert answer.complaint.endswith(" --help") or "give latest, an ID" in answer.complaint
