@@ -12,6 +12,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from bao_backup import __version__
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.errors.base import printable
 from bao_backup.core.text import age_in_words, count_in_words, duration_in_words, size_in_words, time_in_words
 
@@ -43,6 +44,7 @@ def _environment() -> Environment:
         "around_times": _TIME.split,
         "counted": count_in_words,
         "duration": duration_in_words,
+        "id": short_name,
         "size": size_in_words,
         "time": time_in_words,
     }

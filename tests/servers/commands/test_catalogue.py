@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from datetime import datetime, timedelta
 from pathlib import Path
 from urllib.parse import quote
@@ -143,7 +144,7 @@ def test_google_cloud_by_its_url(fake_gcs: FakeGcs, gcs_bucket: str, tmp_path: P
 
 
 def assert_pruned(settings: Target, credentials: dict[str, str], url: str, folder: Path) -> None:
-    """Three backups are listed by the URL, and two of them dropped."""
+    """Three backups are listed by the URL, found at their printed location, and two of them dropped."""
     store = open_store(settings, credentials)
     for day in range(3):
         taken = FIRST + timedelta(days=day)
@@ -155,6 +156,13 @@ def assert_pruned(settings: Target, credentials: dict[str, str], url: str, folde
     options = ("--target", url, "--credentials", str(folder))
     listed = finish(start("list", "--all-clusters", *options, environment=plain_environment()))
     assert (listed.code, len(listed.out.splitlines())) == (0, 4), listed.err
+    # The location that `list` prints, and that of messages, which has Azure's account.
+    printed = finish(start("list", *options, environment=plain_environment())).err.partition(" in ")[2]
+    in_messages = f"{store.location}/team a/default/prod?{url.partition('?')[2]}"
+    for location in (shlex.split(printed)[0].removesuffix(","), in_messages):
+        again = ("show", "00000002", "--target", location, *options[2:])
+        shown = finish(start(*again, environment=plain_environment()))
+        assert key in shown.out, shown.err
     pruned = finish(start("prune", "--max-count", "1", *options, environment=plain_environment()))
     assert (pruned.code, pruned.err) == (0, "1 kept, 2 dropped\n")
     *kept, record = (stored.key for stored in store.list(""))

@@ -5,20 +5,32 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping
-from urllib.parse import quote, unquote
+from urllib.parse import parse_qs, quote, unquote
 
 from bao_backup.core.catalog.spellings import backup_path
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import may_be_secret
 
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
+_AZURE_LOCATION = re.compile(r"azure://(?P<account>[a-z0-9]+)/(?P<path>[^?]+)\?(?P<options>.*)")
 
 
 def url_of_option(target: str) -> str:
     """The URL for the value of --target. What is neither a folder nor spelled like one stays as it is."""
     if "://" not in target and not may_be_secret(target):
         target = target_url_of(target, os.environ)
-    return folder_of_url(target) or target
+    return _without_azure_account(folder_of_url(target) or target)
+
+
+def _without_azure_account(url: str) -> str:
+    """Messages print azure://ACCOUNT/CONTAINER. An endpoint that ends in the account shows that form."""
+    found = _AZURE_LOCATION.fullmatch(url)
+    options = parse_qs(found["options"]) if found else {}
+    if found and any(
+        given.rstrip("/").endswith(f"/{found['account']}") for given in options.get("endpoint", ())
+    ):
+        return f"azure://{found['path']}?{found['options']}"
+    return url
 
 
 def folder_of_url(text: str) -> str:

@@ -313,7 +313,8 @@ def _name(target: Target, parts: Mapping[str, str], environment: Mapping[str, st
         )
     name = target.account or of_parts or environment.get("AZURE_STORAGE_ACCOUNT", "").strip()
     if not name:
-        raise ConfigurationError(doing, "no storage account is given", hint="set azure.storageAccount")
+        hint = "set azure.storageAccount; without a document, use azure://CONTAINER/PREFIX?account=ACCOUNT"
+        raise ConfigurationError(doing, "no storage account is given", hint=hint)
     if not name.isascii() or not name.replace("-", "").isalnum():
         raise ConfigurationError(doing, "the storage account's name is invalid")
     return name

@@ -24,7 +24,7 @@ from bao_backup.flows.barrier.history import History
 from bao_backup.flows.barrier.spill import Repeatable
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
-from bao_backup.terminal.output import output_option, print_message, terminal_width
+from bao_backup.terminal.output import output_option, print_message
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.wiring import identities_in, stopped_by_signals
 
@@ -100,7 +100,15 @@ def _in_order(history: History) -> Iterable[SecretChange | UnopenedBackup]:
 
 def _row(each: SecretChange | UnopenedBackup) -> tuple[str, ...]:
     if isinstance(each, UnopenedBackup):
-        return "-", time_in_words(each.time), "not opened", "-", "-", "-", f"{_name(each.key)}: {each.why}"
+        return (
+            "-",
+            time_in_words(each.time),
+            "not opened",
+            "-",
+            "-",
+            "-",
+            f"{short_name(each.key)}: {each.why}",
+        )
     notes = [each.note]
     if each.state not in {None, "there", "deleted", each.change}:
         notes.append(str(each.state))
@@ -113,7 +121,7 @@ def _row(each: SecretChange | UnopenedBackup) -> tuple[str, ...]:
         each.change,
         each.namespace + each.path,
         str(each.version or "-"),
-        _name(each.restore_from or "-"),
+        short_name(each.restore_from or "-"),
         ", ".join(filter(None, notes)),
     )
 
@@ -137,8 +145,3 @@ def _print_summary(history: History, *, explains: bool) -> None:
         print_message(
             "\n  ".join((f"warning: the history is incomplete: {count} could not be opened", *hints))
         )
-
-
-def _name(key: str) -> str:
-    """The backup's name. A terminal has no room for that, and gets its short id."""
-    return short_name(key) if terminal_width() else key.rpartition("/")[2]
