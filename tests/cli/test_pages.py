@@ -19,6 +19,7 @@ from tests.harness.page import Terminal, blocks_of
 from tests.project.tree import ROOT, pages
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+from bao_backup.cli.aliases import expand_aliases
 from bao_backup.cli.program import COMMANDS, program
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
@@ -83,10 +84,12 @@ def not_accepted(words: Sequence[str]) -> Sequence[str]:
 
 
 @pytest.mark.parametrize(("page", "line"), sorted(set(shown_commands())), ids=name_of)
-def test_a_command_is_taken_as_it_stands(page: Path, line: str) -> None:
+def test_a_command_is_taken_as_it_stands(page: Path, line: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The program knows all options, arguments and values on the pages."""
+    if "$ export BAO_BACKUP_CONFIG=" in page.read_text(encoding="utf-8"):
+        monkeypatch.setenv("BAO_BACKUP_CONFIG", "clusters.yaml")
     _, *words = shlex.split(line)
-    assert not_accepted(words) == [], page
+    assert not_accepted(expand_aliases(program, words)) == [], page
 
 
 def test_one_page_shows_every_command_that_people_use() -> None:

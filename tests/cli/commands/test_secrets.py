@@ -62,7 +62,6 @@ def test_one_secret(secrets: Command) -> None:
         (("auth/nowhere/role/app",), "nothing is mounted there; auth methods: auth/"),
         (("secret/app/7", "--namespace", "team"), "there is no namespace team/"),
         (("secret/App/7/",), "the backup has secret/app/7 "),
-        (("secret/data/app/7",), "the backup has secret/app/7 "),
         (("secret/app",), "the backup has secret/app/ "),
         (("v1/Secret/app/7",), "the backup has secret/ "),
         (("identity/x",), "--raw shows its storage entries"),

@@ -102,7 +102,7 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
     if source.trusted_keys and choice.file is not None:
         hint = "give the file's digest with --expect-sha256 instead"
         raise ConfigurationError(
-            DOING, "--trusted-key does not work with a file, which has no signature", hint=hint
+            DOING, "--trusted-key needs a stored backup: a file has no signature", hint=hint
         )
     if source.config is not None and not is_without_document(source):
         refuse_recipients(source)

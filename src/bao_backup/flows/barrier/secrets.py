@@ -125,7 +125,11 @@ def read_secret(
     if metadata is None or (state is not None and not state.destroyed):
         raise_for_gaps(source, gaps, doing)
     error = _missing(doing, mount, name, metadata, version)
-    if metadata is None and (similar := find_similar(source, keyrings, mount, name)):
+    if (
+        metadata is None
+        and not _is_api_path(mount, name)
+        and (similar := find_similar(source, keyrings, mount, name))
+    ):
         raise SecretNotInBackupError(doing, error.why, hint=similar)
     raise error
 
@@ -156,11 +160,15 @@ def find_similar(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name:
     return describe_similar(found)
 
 
+def _is_api_path(mount: Mount, name: str) -> bool:
+    return mount.version == 2 and name.startswith(("data/", "metadata/"))
+
+
 def _missing(
     doing: str, mount: Mount, name: str, metadata: SecretMetadata | None, version: int
 ) -> SecretNotInBackupError:
     if metadata is None:
-        of_api = mount.version == 2 and name.startswith(("data/", "metadata/"))
+        of_api = _is_api_path(mount, name)
         other = "bao-backup secrets history finds a backup that has it; secrets list shows this one"
         hint = f"write the path as for kv get: {mount.path}{name.partition('/')[2]}" if of_api else other
         kind = "policy" if mount.is_policies else "secret"

@@ -323,7 +323,7 @@ class Lookup:
             if theirs.plain == original.plain:
                 yield Found(copy.target, copy.backup, theirs, vouched or copy.target.decides)
             else:
-                targets.warn(f"the copy of {key} in the target {copy.target.name} is a different snapshot")
+                targets.warn(f"the target {copy.target.name} has a different snapshot as {key}")
 
     def _announce(self, failed: Found, fault: Fault, copy: Found) -> None:
         broken, name = failed.target.name, copy.target.name

@@ -65,7 +65,7 @@ def discard_command(  # noqa: PLR0913 - one for each option
     held and locked backups are always refused. report shows who discarded a backup, and why.
     """
     selected, options = (
-        select_backups(source),
+        select_backups(source, key=key if source.target else "", others=False),
         DrillOptions(server_binary, keys, key_details=key_details or {}),
     )
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
