@@ -117,7 +117,7 @@ def test_no_name_is_made_up(command, world, hook):
     for folder in (world.folder / "gone", world.target):
         command("verify", "--all", "--target", f"file://{folder}", "--notify", hook.address, config=None)
     assert [cluster for _, _, cluster in hook.told()] == ["", "", "default/prod"]
-    assert json.loads(hook.accepted[0].body)["text"].startswith("The backup of an unknown cluster fails")
+    assert json.loads(hook.accepted[0].body)["text"].startswith("Backups of an unknown cluster are failing")
 
 
 def test_notify_test_says_where_receivers_belong(command, hook):

@@ -70,7 +70,7 @@ def test_a_failure_is_written_and_answered(run: Run) -> None:
     assert (result.outcome, result.exit_code, result.reason) == (Outcome.FAILED, 2, "LoginFailed")
     assert (result.key, result.slot, result.trigger, result.tries) == (KEY, SLOT, Trigger.MANUAL, 1)
     assert (result.size, result.sha256) == (0, "")
-    assert result.message.startswith("log in to bao: 403; ")
+    assert result.message.startswith("cannot log in to bao: 403; ")
 
 
 def test_a_configuration_that_cannot_be_read_has_a_result(run: Run) -> None:
@@ -247,7 +247,7 @@ def test_the_mark_is_written_before_the_receipt(run: Run) -> None:
     ("call", "before", "words"),
     [
         (2, [], "cannot compare with the previous backup"),
-        (4, [Fault("list", StorageUnavailableError("list", "503"), call=3)], "not listed"),
+        (4, [Fault("list", StorageUnavailableError("list", "503"), call=3)], "cannot list the backups"),
     ],
 )
 def test_retention_waits_where_backups_cannot_be_listed(

@@ -74,7 +74,7 @@ def discard_backup(
     key, receipt = backup.key, find_receipt(store, backup.key)
     refuse_if_held(backup, selected.backups(), receipt, context.clock.now())
     body = find_body(store, key)
-    fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "its body is gone")
+    fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
     if body is not None and backup.kind in _NEVER_PRUNED:
         cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED[backup.kind])
     else:
@@ -112,7 +112,7 @@ def _fault_of(
     doing = f"discard {key}"
     magic = AGE_MAGIC if is_encrypted(key) else GZIP_MAGIC
     if source.receipt is None and not read_small(source.store, key, len(magic)).startswith(magic):
-        why = "not checked: it has no receipt, and another program may have packed or encrypted it"
+        why = "not checked: the backup has no receipt, and another program may have packed or encrypted it"
         raise NotASnapshotError(doing, why, hint="delete it with the store's own tool, if you are sure")
     try:
         context.reporter.report(f"reading {source.name}")
@@ -125,15 +125,15 @@ def _fault_of(
         elif marked is not None and marked.reason in {each.reason for each in _OF_KEYS}:
             order = order_of(source)
             if order.keys is None:
-                why = f"not checked: it is recorded as {marked.reason}, which only its keys can confirm"
+                why = f"not checked: the backup is marked as {marked.reason}, which only its keys can confirm"
                 raise ConfigurationError(doing, why, hint="give --unseal-keys, or the option of its seal")
             (unsealed,) = order.keys.unseal_all([source], context.cancellation, order.terminal)
             raise_if_unreadable(source, prove(source, unsealed).records)
     except _BAD as error:
         return error
     if marked is not None and (stays := damage_inside(source)):
-        why = f"no check here confirms that it is bad ({stays.reason})"
+        why = f"no check here confirms the damage ({stays.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
     verify = source.command("verify", key)
     hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify}'
-    raise ConfigurationError(doing, "it is good: it passed the check", hint=hint)
+    raise ConfigurationError(doing, "the backup is good: it passed verification", hint=hint)

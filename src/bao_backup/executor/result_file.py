@@ -35,7 +35,7 @@ def check_folder_of(file: Path) -> None:
     """Raise ConfigurationError if the result's folder is missing. One that hangs fails only the writing."""
     with suppress(TimeoutError):
         if not within(FILE_SECONDS, file.parent.is_dir):
-            raise ConfigurationError(f"write the result file {file}", "the folder does not exist")
+            raise ConfigurationError(f"write the result {file}", "the folder does not exist")
 
 
 def leave_result(file: Path, result: Result) -> None:
@@ -45,7 +45,7 @@ def leave_result(file: Path, result: Result) -> None:
     except OSError as error:
         why = (error.strerror or "failed").lower()
         hint = f"the run itself ended with {result.reason}: {result.message}"
-        raise InternalError(f"write the result file {file}", why, hint=hint) from error
+        raise InternalError(f"write the result {file}", why, hint=hint) from error
 
 
 def write_result(file: Path, result: Result) -> None:

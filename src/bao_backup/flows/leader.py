@@ -37,7 +37,7 @@ class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
 
 def pause_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
     """Wait before a refused request is repeated. Raises InterruptedRunError if the run must end."""
-    context.reporter.report(f"{why}; trying again in {seconds:g} s")
+    context.reporter.report(f"{why}; retrying in {seconds:g} s")
     context.cancellation.wait(seconds)
 
 

@@ -62,7 +62,7 @@ def test_an_attack_on_the_first_target_is_noticed(command: Command, world: World
     (world.target / old).write_bytes(b"encrypted by somebody else")
     answer = command("copy", *into)
     assert (answer.code, answer.err.splitlines()[-1]) == (6, "0 copied, 1 failed")
-    assert f"compare {old} with its copy: it has 26 bytes" in answer.out
+    assert f"match {old} with its copy: the backup has 26 bytes" in answer.out
     for file in list(world.target.rglob("*.snap*")):
         file.unlink()
     answer = command("copy", *into)
@@ -129,7 +129,7 @@ def test_what_there_was_no_time_for(command: Command, world: World, second: Path
     into = ("--into", f"file://{second}")
     answer = command("copy", *into, "--timeout", "1us", "--result", str(file))
     assert answer.code == 5
-    assert "it still lacks 2 backups" in answer.complaint
+    assert "with 2 backups left to copy" in answer.complaint
     assert json.loads(file.read_text())["reason"] == "CopiesMissing"
 
 

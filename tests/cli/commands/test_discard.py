@@ -83,8 +83,8 @@ def test_a_bad_backup_goes_and_leaves_a_trace(command, world, bad, state):
 @pytest.mark.parametrize(
     ("reason", "said"),
     [
-        ("", "it is good"),
-        ("ArchiveCorrupt", "it is good"),
+        ("", "the backup is good"),
+        ("ArchiveCorrupt", "the backup is good"),
         ("RecordsUnreadable", "only its keys"),
         ("MadeUp", "no check here confirms"),
     ],
@@ -106,7 +106,7 @@ def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):
     broken = world.add(1, body=altered({POLICY: flipped(RECORDS[POLICY])}))
     assert command("prove", broken, *keys).code == 6
     plant(world, good, "RecordsUnreadable")
-    assert "it is good" in command("discard", good, "--yes", *keys).complaint
+    assert "the backup is good" in command("discard", good, "--yes", *keys).complaint
     assert command("discard", broken, "--yes", *keys, "-o", "json").json["damage"] == "RecordsUnreadable"
     assert world.files() == both(good)
 

@@ -54,7 +54,7 @@ def test_a_wrong_byte_leaves_nothing(
     flip(world.target / world.add(0), place_of_fault)
     answer = command("download", "latest", str(place / "a.snap"))
     assert (answer.code, answer.out) == (6, "")
-    assert "do not restore from it" in answer.complaint
+    assert "do not restore this backup" in answer.complaint
     assert files_of(place) == set()
 
 

@@ -226,7 +226,7 @@ def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
     key = take(command)
     encrypt_to(world, anna)
     answer = command("restore", "--key", key, "--yes")
-    assert (answer.code, "none of the given identities can decrypt it" in answer.err) == (0, True)
+    assert (answer.code, "no given identity decrypts it" in answer.err) == (0, True)
     assert [each[-9:] for each in world.files() if "pre-restore" in each and ".json" not in each] == [
         ".snap.age"
     ]
@@ -439,7 +439,7 @@ def test_the_report_says_when_a_backup_was_last_decrypted(command, world, anna):
     def said():
         return next(line for line in command("report").out.splitlines() if line.startswith("decrypted"))
 
-    assert "no backup" in said()
+    assert "none in this period" in said()
     assert command("verify", key, *anna.option).code == 0
     assert command("verify", take(command)).code == 0
     assert not (world.target / key).exists()

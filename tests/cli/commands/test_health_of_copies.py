@@ -295,7 +295,7 @@ def test_a_lost_primary_leads_to_the_copy(site, mounted, code):
     if mounted:
         site.world.target.mkdir()
     answer = site.command("health")
-    assert (answer.code, "--target-name second reads it" in answer.out) == (code, True), answer.out
+    assert (answer.code, "read it with --target-name second" in answer.out) == (code, True), answer.out
 
 
 def test_a_damaged_copy_is_named_with_its_target(site):

@@ -195,7 +195,7 @@ def test_the_page_of_the_report_has_every_target(command, world, targets):
     first, own = world.add(0), near.add(1)
     shutil.rmtree(far.target)
     answer = command("report", "-o", "html", "--since", "2000-01-01")
-    _, primary, of_near, of_far = answer.out.split("<h2>Measured in the target ")
+    _, primary, of_near, of_far = answer.out.split("<h2>Measurements in the target ")
     assert (first in primary, own in primary, own in of_near) == (True, False, True)
     assert (answer.code, "Unknown" in of_far, str(far.target) in of_far) == (5, True, True)
 
@@ -206,7 +206,7 @@ def test_the_page_of_the_report_needs_no_primary(command, world, targets):
     own = near.add(1)
     shutil.rmtree(world.target)
     answer = command("report", "-o", "html", "--since", "2000-01-01")
-    top, of_near, primary, _ = answer.out.split("<h2>Measured in the target ")
+    top, of_near, primary, _ = answer.out.split("<h2>Measurements in the target ")
     assert (answer.code, "verdict unknown" in top, own in of_near) == (5, True, True)
     assert (primary.startswith("primary"), "Unknown" in primary) == (True, True)
     for each in (near, far):

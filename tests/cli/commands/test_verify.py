@@ -53,8 +53,8 @@ def test_all_goes_on_after_one_that_is_wrong(command: Command, world: World) -> 
     first, second = answer.out.splitlines()[1:]
     assert (first.split()[0], first.split()[-1]) == ("Verified", good)
     assert second.startswith("Failed")
-    assert f"prove file://{world.target}/{bad}: " in second
-    assert "do not restore from it" in second
+    assert f"cannot verify file://{world.target}/{bad}: " in second
+    assert "do not restore this backup" in second
     assert "1 verified, 0 adopted, 1 failed" in answer.err
 
 

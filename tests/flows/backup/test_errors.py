@@ -111,7 +111,7 @@ def test_no_leader_to_revoke_the_token_at() -> None:
 def test_a_sweep_that_fails_is_a_warning(error: BaoBackupError) -> None:
     """The backup matters more."""
     taken = Site().flow([Fault("sweep", error)]).take()
-    assert taken.warnings == ("unfinished uploads of killed runs were not removed: a bug",)
+    assert taken.warnings == ("cannot remove unfinished uploads of killed runs: a bug",)
 
 
 @pytest.mark.parametrize("count", [0, 2])

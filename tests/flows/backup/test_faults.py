@@ -93,7 +93,7 @@ def test_the_store_fails_once(call: Call, lost_answer: bool, kind: type[StorageE
     flow = site.flow([fault], verify=VerifyLevel.FULL)
     if call.method == "sweep":
         taken = flow.take()
-        assert taken.warnings == ("unfinished uploads of killed runs were not removed: told to fail",)
+        assert taken.warnings == ("cannot remove unfinished uploads of killed runs: told to fail",)
     elif call.method == "list":
         assert flow.take().warnings == ()
     else:

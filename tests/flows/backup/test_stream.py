@@ -231,5 +231,5 @@ def test_progress_is_told() -> None:
     site.flow((), [BaoFault(method="snapshot", after=100, error=CUT)]).take()
     leader = f"the leader is {NODES[0]}, version 2.4.4"
     streaming = f"streaming into memory://bucket/{KEY}"
-    again = "attempt 1 failed (reset by peer); trying again"
+    again = "attempt 1 failed (reset by peer); retrying"
     assert site.reporter.words == [leader, streaming, again, leader, streaming]

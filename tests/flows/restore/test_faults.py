@@ -164,7 +164,7 @@ def test_the_place_of_the_safety_backup_fails(call: Call, lost_answer: bool) -> 
     fault = Fault(cast("StoreMethod", call.method), error, call=call.number, lost_answer=lost_answer)
     if call.method in ("sweep", "list"):
         restored = site.run(safety_faults=[fault])
-        words = ("safety backup: unfinished uploads of killed runs were not removed: told to fail",)
+        words = ("safety backup: cannot remove unfinished uploads of killed runs: told to fail",)
         assert restored.warnings == (words if call.method == "sweep" else ())
         site.check(data="old", submissions=1, safety=True)
         return

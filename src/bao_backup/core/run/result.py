@@ -57,7 +57,7 @@ def succeeded(
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="BackupSucceeded",
-        message=f"{receipt.key} is stored and proven",
+        message=f"{receipt.key} is stored",
         exit_code=0,
         key=receipt.key,
         size=receipt.plain.size,

@@ -116,7 +116,7 @@ class BackupFlow:
 
     def take(self) -> CompletedBackup:
         """Take the backup. Transient failures are retried, within the retry policy."""
-        with announcing_wait(self._context.reporter, lambda: f"{self._store.location} to answer"):
+        with announcing_wait(self._context.reporter, lambda: f"{self._store.location} to respond"):
             receipt = self._own.find()
             if receipt is None:
                 self._sweep()
@@ -125,7 +125,7 @@ class BackupFlow:
         if receipt is None:
             receipt, found = self._take()
         if found:
-            self._context.reporter.report(f"{receipt.key} exists already, with its receipt")
+            self._context.reporter.report(f"{receipt.key} already exists and has a receipt")
         listed = confirm_listed(self._store, self._settings.prefix, receipt.key, self._context.cancellation)
         return CompletedBackup(
             receipt=receipt, attempts=self.attempts, found=found, warnings=self.warnings, listed=listed
@@ -161,7 +161,7 @@ class BackupFlow:
 
     def _wait_for_retry(self, error: BaoBackupError) -> None:
         """Report the failure, and pause. After a refusal by a quota, the server names the time."""
-        self._context.reporter.report(f"attempt {self.attempts} failed ({error.why}); trying again")
+        self._context.reporter.report(f"attempt {self.attempts} failed ({error.why}); retrying")
         pause = self._retry.pause
         if isinstance(error, ServerThrottledError):
             pause = error.retry_after or THROTTLED_PAUSE
@@ -177,7 +177,7 @@ class BackupFlow:
         try:
             swept = self._store.sweep(self._settings.prefix, self._settings.dead_after)
         except (StorageError, InternalError) as error:
-            self._own.warnings.append(f"unfinished uploads of killed runs were not removed: {error.why}")
+            self._own.warnings.append(f"cannot remove unfinished uploads of killed runs: {error.why}")
         else:
             if swept:
                 self._context.reporter.report(f"removed {swept} unfinished uploads of killed runs")
@@ -238,9 +238,7 @@ class BackupFlow:
             except (SnapshotDeniedError, UnknownTokenError):
                 if fresh:
                     raise
-        self._context.reporter.report(
-            "the server does not accept the earlier login any more; logging in again"
-        )
+        self._context.reporter.report("the server no longer accepts the token; logging in again")
         self._log_in(leader)
         with self._context.cancellation.closing(self._bao.interrupt):
             return self._bao.snapshot(leader)
@@ -252,7 +250,7 @@ class BackupFlow:
         except LeaderLostError as error:
             if self.attempts < self._retry.attempts or type(error) is not LeaderLostError:
                 raise
-            hint = "the leader does not serve logins: look at the server's log"
+            hint = "the leader is not serving logins: check the server's log"
             raise LoginError(error.doing, error.why, hint=hint) from error
         self._logged_in = True
 
@@ -277,7 +275,8 @@ class BackupFlow:
         """Raise an error if another start of this run has finished. Its backup is not replaced."""
         if self._own.find() is not None:
             raise ObjectExistsError(
-                f"complete {self._settings.key}", "another start of this run finished first; its backup stays"
+                f"complete {self._settings.key}",
+                "another instance of this run finished first; its backup is kept",
             )
 
     def _revoke(self, leader: Leader | None) -> None:

@@ -154,7 +154,7 @@ class CopyFlow:
         try:
             self._copies.sweep(prefix)
         except (StorageError, InternalError) as error:
-            self._context.reporter.report(f"cannot remove incomplete uploads of killed runs: {error.why}")
+            self._context.reporter.report(f"cannot remove unfinished uploads of killed runs: {error.why}")
 
     def changed(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
