@@ -46,6 +46,7 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.backup import Ports, execute_backup
 from bao_backup.executor.download import download_to
+from bao_backup.executor.enclosing import refuse_cluster_folder
 from bao_backup.executor.restore import RestorePorts
 from bao_backup.executor.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
@@ -234,6 +235,7 @@ class Catalogue:
             trusted_keys=self._trusted_keys,
         )
         with operation(progress, settings.deadline_seconds) as context:
+            refuse_cluster_folder(self._selected().target)
             result, error = execute_backup(settings, context, self._environment, Ports())
             if error is not None:
                 raise error

@@ -9,17 +9,21 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.blocking import within
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import is_object_name, receipt_key
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, decode_receipt
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.executor.selected import OpenTarget
 from bao_backup.flows.catalog.folders import backups_by_folder
 from bao_backup.flows.catalog.read import DECODING, read_small
 
+#: How long a folder is probed, in seconds. The work that follows reports a store that does not respond.
+PROBE_SECONDS = 10.0
 #: How many receipts are tried to learn the path prefix of a folder on a disk.
 _MAX_RECEIPTS = 3
 
@@ -72,6 +76,17 @@ def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
         confirmed=written is not None,
         has_nested=2 in depths.values(),
     )
+
+
+def refuse_cluster_folder(opened: OpenTarget) -> None:
+    """Raise ConfigurationError if a backup would start to nest folders inside a cluster's folder."""
+    with suppress(TimeoutError):  # the backup itself reports a store that does not respond
+        found = within(PROBE_SECONDS, lambda: find_enclosing(opened))
+        if found and found.is_cluster and found.confirmed and not found.has_nested:
+            why = f"this is the folder of the cluster {found.clusters[0]}, not a target"
+            raise ConfigurationError(
+                f"back up into {opened.location}", why, hint=f"open the target {found.url}"
+            )
 
 
 def target_as_written(opened: OpenTarget, folder: str, backups: Sequence[StoredBackup]) -> Target | None:

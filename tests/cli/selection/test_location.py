@@ -131,6 +131,8 @@ def test_the_api_names_the_folder_with_the_backups(world):
     with pytest.raises(api.BaoBackupError) as raised:
         api.open_catalogue(catalogue.location, "default/prod").find()
     assert f"there are backups in {catalogue.location}:" in raised.value.hint
+    with pytest.raises(api.BaoBackupError, match="the folder of the cluster default/prod"):
+        api.open_catalogue(catalogue.location, "default/prod").back_up(api.Server(("http://127.0.0.1:1",)))
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from bao_backup.core.documents.target_url import format_target_url, parse_target
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
-from bao_backup.executor.enclosing import EnclosingTarget, find_enclosing
+from bao_backup.executor.enclosing import PROBE_SECONDS, EnclosingTarget, find_enclosing
 from bao_backup.executor.selected import OpenTarget
 from bao_backup.file_names import absolute_name
 from bao_backup.flows.catalog.folders import backups_by_folder
@@ -24,9 +24,6 @@ from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:
     from bao_backup.cli.selection.cluster import ClusterSelection
-
-#: How long the folder is looked at, in seconds. The command itself reports a store that does not respond.
-_PROBE_SECONDS = 10.0
 
 
 def open_url(source: ClusterSelection) -> OpenTarget:
@@ -54,7 +51,7 @@ def with_real_target(source: ClusterSelection, *, writes: bool = False) -> Clust
     if source.target is None:
         return source
     try:
-        source, found = within(_PROBE_SECONDS, lambda: _probe(source))
+        source, found = within(PROBE_SECONDS, lambda: _probe(source))
     except (BaoBackupError, TimeoutError):
         return source  # the command opens the target again, and reports the error
     if found is None:
