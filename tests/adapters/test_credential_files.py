@@ -65,17 +65,21 @@ def test_the_same_as_a_folder(read, text, profile, expected, encoding):
 @pytest.mark.parametrize(
     ("text", "profile", "expected"),
     [
-        (f"[a]\n{PROFILE}[b]\n{OTHER}", "", "no profile default, only a, b; name one of them in AWS_PROFILE"),
-        (f"[default]\n{PROFILE}", "prod", "no profile prod"),
+        (
+            f"[a]\n{PROFILE}[b]\n{OTHER}",
+            "",
+            "profile default was not found, only a, b; set AWS_PROFILE to one of them",
+        ),
+        (f"[default]\n{PROFILE}", "prod", "profile prod was not found"),
         (f"[default]\n{PROFILE}role_arn = arn:x", "", "assumes a role"),
-        ("[default]\nregion = eu\nsso_session = a", "", "no credentials of a store"),
-        ("", "", "no credentials of a store"),
-        (f"{ENV}AWS_ACCESS_KEY_ID=hush", "", "line 3 gives AWS_ACCESS_KEY_ID a second value"),
+        ("[default]\nregion = eu\nsso_session = a", "", "no storage credentials"),
+        ("", "", "no storage credentials"),
+        (f"{ENV}AWS_ACCESS_KEY_ID=hush", "", "line 3 sets AWS_ACCESS_KEY_ID again, to a different value"),
         ('AWS_ACCESS_KEY_ID="$(pass hush)"', "", "refers to a variable or a command"),
         ('AWS_ACCESS_KEY_ID="hush', "", "line 1 has an unclosed quote"),
         ("\nAWS_ACCESS_KEY_ID=hush; echo done", "", "line 2 has extra text after its value"),
         ("AWS_ACCESS_KEY_ID: hush", "", "line 1 is not NAME=VALUE"),
-        ('{"AccessKey": "hush"}', "", "no key of Google Cloud"),
+        ('{"AccessKey": "hush"}', "", "not a Google Cloud key"),
     ],
 )
 def test_nothing_is_guessed_or_shown(read, text, profile, expected):
@@ -89,7 +93,7 @@ def test_nothing_is_guessed_or_shown(read, text, profile, expected):
 def test_an_endpoint_in_the_file_is_not_dropped(read):
     """The keys would go to Amazon."""
     credentials = read(f"{ENV}AWS_ENDPOINT_URL=http://127.0.0.1:9")
-    with pytest.raises(ConfigurationError, match="names an endpoint"):
+    with pytest.raises(ConfigurationError, match="sets an endpoint"):
         open_store(parse_target_url("s3://backups"), credentials)
     assert open_store(parse_target_url("s3://backups?endpoint=http://127.0.0.1:9"), credentials)
 

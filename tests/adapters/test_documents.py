@@ -29,7 +29,7 @@ def read(folder: Path, text: str, name: str = "a.yaml") -> list[object]:
 )
 def test_a_name_that_stands_twice_is_refused(tmp_path: Path, name: str, text: str, place: str) -> None:
     """The last one would win silently, and most backups would be deleted."""
-    with pytest.raises(ConfigurationError, match=rf"retention stands there twice \({place}\)"):
+    with pytest.raises(ConfigurationError, match=rf"duplicate key retention \({place}\)"):
         read(tmp_path, text, name)
 
 
@@ -52,7 +52,7 @@ def test_a_byte_order_mark(tmp_path: Path, name: str) -> None:
 
 def test_broken_json(tmp_path: Path) -> None:
     """The error has the position."""
-    with pytest.raises(ConfigurationError, match=r"it is not JSON: .*line 1, column 7"):
+    with pytest.raises(ConfigurationError, match=r"invalid JSON: .*line 1, column 7"):
         read(tmp_path, '{"a": }', "a.json")
 
 

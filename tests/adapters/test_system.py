@@ -14,10 +14,13 @@ from bao_backup.user_input import SMALL
 @pytest.mark.parametrize(
     ("files", "why"),
     [
-        ({}, "it is empty"),
-        ({"cloud": "[default]"}, "it has none that is known, only cloud"),
-        ({"AZURE_BLOB_ACCOUNT_KEY": "hush"}, "it has none that is known, only AZURE_BLOB_ACCOUNT_KEY"),
-        ({"accessKeyId": " "}, "nothing is in accessKeyId"),
+        ({}, "the folder is empty"),
+        ({"cloud": "[default]"}, "no recognized credentials were found, only cloud"),
+        (
+            {"AZURE_BLOB_ACCOUNT_KEY": "hush"},
+            "no recognized credentials were found, only AZURE_BLOB_ACCOUNT_KEY",
+        ),
+        ({"accessKeyId": " "}, "these files are empty: accessKeyId"),
     ],
 )
 def test_a_secret_without_a_known_key_is_refused(tmp_path: Path, files: dict[str, str], why: str) -> None:

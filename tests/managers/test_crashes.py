@@ -191,7 +191,7 @@ def test_killed_run(site: Site, server: DevelopmentServer, both: bool) -> None:
     said = [event.message for event in site.events() if event.reason == "BackupFailed"]
     assert len(said) == 1
     assert "streaming into" in said[0]
-    assert said[0].count("its last output") == 1
+    assert said[0].count("last output") == 1
 
 
 def test_killed_before_its_note(site: Site, server: DevelopmentServer) -> None:

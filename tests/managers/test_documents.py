@@ -110,7 +110,7 @@ def test_two_of_one_name(here: Site, runtime: LocalRuntime) -> None:
     runtime.take_documents([here.document()], [])
     runtime.take_documents([here.document(schedule=SECOND), here.document(schedule="0 4 * * *")], [])
     assert schedule_of(runtime) == SELDOM
-    assert "there are more" in see(runtime).problems[0].expected
+    assert "found several" in see(runtime).problems[0].expected
 
 
 def test_two_of_one_name_from_the_start(here: Site, runtime: LocalRuntime) -> None:
@@ -142,7 +142,7 @@ def test_unreadable_file(here: Site, runtime: LocalRuntime) -> None:
     runtime.take_documents([here.document(), here.document("other")], [])
     runtime.take_documents([here.document("other")], ["read clusters.yaml: it is not YAML"])
     assert schedule_of(runtime) == SELDOM
-    assert "not YAML" in see(runtime).problems[0].expected
+    assert "invalid YAML" in see(runtime).problems[0].expected
     assert see(runtime, "default/other").problems == ()
     assert runtime.database.complaints() == ("read clusters.yaml: it is not YAML",)
     runtime.take_documents([here.document(), here.document("other")], [])
@@ -242,15 +242,15 @@ def test_half_written(here: Site) -> None:
 @pytest.mark.parametrize(
     ("content", "complaint"),
     [
-        (b"a: [1,", "not YAML"),
-        (b"a: b: c", "not YAML"),
+        (b"a: [1,", "invalid YAML"),
+        (b"a: b: c", "invalid YAML"),
         (b"\x00\xff\xfe", "not UTF-8"),
         (b"- 1\n- 2\n", "not a mapping"),
         (b"a: " + b"[" * 5000 + b"]" * 5000, "nested too deeply"),
         (b"a: &a {b: *a}", "JSON does not support"),
         (b"a: !!binary aGk=", "JSON does not support"),
         (b"{1: one, two: 2}", "JSON does not support"),
-        (b"a: &a [*a, *b]", "not YAML"),
+        (b"a: &a [*a, *b]", "invalid YAML"),
     ],
 )
 def test_no_yaml(here: Site, content: bytes, complaint: str) -> None:

@@ -102,7 +102,7 @@ def test_a_restore_refuses_while_a_backup_is_under_way(site: Site) -> None:
         answer = finish(restore(site))
         assert answer.code == 1
         assert "the run backup-bao-" in answer.complaint
-        assert "is under way; wait for its end, which bao-backup status --state " in answer.complaint
+        assert "is in progress; wait for the run to finish (bao-backup status --state " in answer.complaint
         site.server.rate = 0
         site.until("the second backup", lambda: site.status().successful_backups == 2)
         answer = finish(restore(site))

@@ -112,7 +112,7 @@ def test_an_answer_that_drips(part: str) -> None:
     drops = saying(*DRIPPING[part], between=0.1)
     with serving(drops) as url:
         begun = time.monotonic()
-        with pytest.raises(NoAnswerError, match="in time"):
+        with pytest.raises(NoAnswerError, match="timed out"):
             asked(url, timeout=0.5)
         assert time.monotonic() - begun < 10
 
@@ -130,7 +130,7 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listening:  # connected by the system, never accepted
         url = f"https://127.0.0.1:{listening.getsockname()[1]}/"
         begun = time.monotonic()
-        with pytest.raises(NoAnswerError, match="in time") as raised:
+        with pytest.raises(NoAnswerError, match="timed out") as raised:
             asked(url, 60, context, connect_timeout=0.3)
         assert not raised.value.sent
         assert time.monotonic() - begun < 30

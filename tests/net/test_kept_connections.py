@@ -68,7 +68,7 @@ def test_a_timeout_is_not_waited_for_twice():
     kept, ended = _client(), threading.Event()
     with HttpServer(lambda request: (request.path == "/" or ended.wait(60)) and FINE) as server:
         _get(kept, server.url)
-        with pytest.raises(NoAnswerError, match="in time"):
+        with pytest.raises(NoAnswerError, match="timed out"):
             _get(kept, f"{server.url}/stall", 0.2)
         ended.set()
         assert server.connections == 1

@@ -130,7 +130,9 @@ def test_a_proxy_that_is_not_trusted_gets_no_password(scheme, tmp_path):
     """Its certificate is verified like any other."""
     with HttpServer(lambda _: HttpResponse(), context=Authority(tmp_path).server_context("proxy")) as proxy:
         client = Client(proxy=proxy.url.replace("//", "//me:secret@"))
-        with pytest.raises(NoAnswerError, match=f"does not verify, through the proxy 127.0.0.1:{proxy.port}"):
+        with pytest.raises(
+            NoAnswerError, match=f"failed verification, through the proxy 127.0.0.1:{proxy.port}"
+        ):
             client.request("GET", f"{scheme}://host.test/", timeout=60)
     assert not proxy.requests
 

@@ -98,7 +98,7 @@ def test_requests_and_locks_leave_the_schema_and_the_status(command, file, reque
 def test_the_first_layout_takes_no_request(command, file):
     """It has no place for the result."""
     before = file.read_bytes()
-    assert "start serve of this version" in command("trigger", "prod", config=None).complaint
+    assert "start serve from this version" in command("trigger", "prod", config=None).complaint
     assert file.read_bytes() == before
 
 
@@ -141,7 +141,7 @@ def test_no_migration_without_a_copy(file):
     """The next start tries again."""
     obstacle = file.with_name("state.db.v1")
     obstacle.mkdir()
-    with pytest.raises(ConfigurationError, match="before it is migrated"):
+    with pytest.raises(ConfigurationError, match="before migrating it"):
         Database(file)
     assert version_of(file) == 1
     assert not list(file.parent.glob("*.partial"))

@@ -72,11 +72,11 @@ def write_record(command: str, about: Mapping[str, object], outcome: str) -> Non
         try:
             within(FILE_SECONDS, lambda: _append(file, line))
         except OSError as error:
-            why = f"{file} cannot be written: {why_of(error, Path(file))}"
+            why = f"{file}: {why_of(error, Path(file))}"
             raise ConfigurationError(
                 "write the audit trail",
                 why,
-                hint=f"correct {FILE}; on a full disk, name a file on another one",
+                hint=f"correct {FILE}; if the disk is full, point it to a file on another disk",
             ) from error
 
 

@@ -33,15 +33,15 @@ _OF_KUBERNETES = ("jobTemplate", "status")
 _SEARCHED_LINES = 1000
 #: For the head of each file of documents that this program writes.
 SCHEMA_COMMENT = """\
-# docs/reference/fields.md explains every field. Editors complete them after
-# `bao-backup schema > bao-backup.schema.json`:
+# The JSON schema describes every field. For completion in your editor, run
+# `bao-backup schema > bao-backup.schema.json`.
 # yaml-language-server: $schema=bao-backup.schema.json
 """
 
 
 _RESTORE_IGNORED = (
-    f"this document is ignored: only the manager on Kubernetes executes an {RESTORE_KIND}; without it, run"
-    " bao-backup restore, with --init for empty servers"
+    f"this document is ignored: only the manager on Kubernetes runs an {RESTORE_KIND}; elsewhere, run "
+    "bao-backup restore, with --init for empty servers"
 )
 
 
@@ -102,11 +102,11 @@ def document_files(path: Path) -> list[Path]:
     except OSError as error:
         raise unreadable(path, f"read the folder {path}", error) from error
     if path.is_fifo():
-        hint = "name a file or a folder; a single command reads its standard input with --config -"
-        raise ConfigurationError(f"read {path}", "it is a pipe, which can be read only once", hint=hint)
+        hint = "pass a file or a folder; single commands can read standard input with --config -"
+        raise ConfigurationError(f"read {path}", "the path is a pipe, which can be read only once", hint=hint)
     if not path.is_file():
-        hint = "correct --config, or write a first document: bao-backup init"
-        raise ConfigurationError(f"read {shown_name(path)}", "there is no such file or folder", hint=hint)
+        hint = "correct --config, or create a document with bao-backup init"
+        raise ConfigurationError(f"read {shown_name(path)}", "no such file or folder", hint=hint)
     return [path]
 
 
@@ -122,19 +122,21 @@ def read_documents(path: Path) -> list[Document]:
         loaded = [_load_json(text)] if path.suffix == ".json" else load_yaml(text, _Loader)
     except LimitError as error:
         raise ConfigurationError(
-            doing, str(error), hint="check that it is the right file, or split it"
+            doing, str(error), hint="check that this is the right file, or split it"
         ) from error
     except json.JSONDecodeError as error:
         where = f"line {error.lineno}, column {error.colno}"
         raise ConfigurationError(
-            doing, f"it is not JSON: {error.msg} ({where})", hint=_advice(text, error.lineno - 1)
+            doing, f"invalid JSON: {error.msg} ({where})", hint=_advice(text, error.lineno - 1)
         ) from error
     except yaml.YAMLError as error:
         marks = (getattr(error, name, None) for name in ("context_mark", "problem_mark"))
         hint = _advice(text, *(mark.line for mark in marks if mark))
-        raise ConfigurationError(doing, f"it is not YAML: {_where(error)}", hint=hint) from error
+        raise ConfigurationError(doing, f"invalid YAML: {_where(error)}", hint=hint) from error
     except (ValueError, KeyError):  # as for "0x_" or "!!bool maybe"; the cause would quote the value
-        raise ConfigurationError(doing, "a value in it is not of its YAML type", hint="quote it") from None
+        raise ConfigurationError(
+            doing, "a value is invalid for its YAML type", hint="put the value in quotes"
+        ) from None
     return [
         document
         for number, content in enumerate(loaded)
@@ -149,7 +151,9 @@ def _unpack(document: Document) -> list[Document]:
     content: object = document.content
     if not isinstance(content, dict):
         hint = _advice(document.text, *range(_SEARCHED_LINES))
-        raise ConfigurationError(doing, "a document in it is not a mapping of names to values", hint=hint)
+        raise ConfigurationError(
+            doing, "a document in the file is not a mapping of keys to values", hint=hint
+        )
     _check_json_values(content, doing)
     if not _is_list_of_objects(content):
         return [document]
@@ -175,11 +179,11 @@ def _advice(text: str, *numbers: int) -> str | None:
     for number in (*reversed(numbers), *(each - 1 for each in numbers)):
         line = lines[number] if 0 <= number < len(lines) else ""
         if name := name_look_alike(line.partition(" #")[0]):
-            return f"line {number + 1} has {name}: type it again"
+            return f"line {number + 1} contains {name}: retype it"
         if re.search(r": +[*@]", line):
             return 'quote a value that begins with * or @, as in schedule: "*/5 * * * *"'
         if line.startswith("```"):
-            return f"remove the fence of Markdown in line {number + 1}"
+            return f"remove the Markdown code fence in line {number + 1}"
         if re.match(r" *\t", line):
             return f"indent line {number + 1} with spaces, not with a tab"
     return None
@@ -198,7 +202,7 @@ def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:
         for key, value in node.value:
             field = f"{path}.{key.value}" if path else str(key.value)
             if name := name_look_alike(str(key.value)):
-                yield Problem(field, f"this field is ignored: its name has {name}")
+                yield Problem(field, f"this field is ignored: its name contains {name}")
             elif key.value not in _OF_KUBERNETES:
                 yield from _surprises(value, field)
     elif node.tag == _INT and re.fullmatch(r"0[0-7]+|[0-9]+(?::[0-9]+)+", node.value):
@@ -233,7 +237,7 @@ def _check_json_values(content: dict[Any, Any], doing: str) -> None:
     try:
         json.dumps(content, sort_keys=True)
     except (TypeError, ValueError, RecursionError) as error:
-        raise ConfigurationError(doing, "a document in it has a value that JSON does not support") from error
+        raise ConfigurationError(doing, "a document contains a value that JSON does not support") from error
 
 
 def _load_json(text: str) -> Any:
@@ -251,7 +255,7 @@ def _load_json(text: str) -> Any:
 
 def _twice(name: object) -> str:
     """The error for a name that occurs twice. Otherwise the last one would win silently."""
-    return f"{name} stands there twice"
+    return f"duplicate key {name}"
 
 
 def find_node(node: yaml.Node, field: str) -> tuple[int, yaml.Node]:
@@ -273,7 +277,7 @@ def find_node(node: yaml.Node, field: str) -> tuple[int, yaml.Node]:
 
 def _where(error: yaml.YAMLError) -> str:
     mark = getattr(error, "problem_mark", None)
-    problem = getattr(error, "problem", None) or "it cannot be read"
+    problem = getattr(error, "problem", None) or "the text cannot be parsed"
     return f"{problem} (line {mark.line + 1}, column {mark.column + 1})" if mark else str(problem)
 
 

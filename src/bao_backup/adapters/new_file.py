@@ -11,7 +11,7 @@ from typing import BinaryIO
 
 from bao_backup.core.errors.configuration import ConfigurationError
 
-_HINT = "name a file where there is room, and where you may write"
+_HINT = "choose a writable location with enough free space"
 
 
 def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
@@ -21,15 +21,24 @@ def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
     """
     doing = f"write {file}"
     if str(file) == "-":
-        hint = "name a file: it only appears after the backup is verified, which standard output cannot do"
-        raise ConfigurationError(doing, "standard output is no file", hint=hint)
+        hint = (
+            "pass a file name: the output appears only after the backup is verified, which a stream does "
+            "not allow"
+        )
+        raise ConfigurationError(doing, "standard output is not supported", hint=hint)
     if os.path.isdir(file):
-        raise ConfigurationError(doing, "it is a folder", hint="name a file")
+        raise ConfigurationError(doing, "the path is a folder", hint="pass a file name")
     if not os.path.isdir(file.parent):
-        raise ConfigurationError(doing, "there is no such folder", hint="create it, or name another")
+        raise ConfigurationError(
+            doing, "the parent folder does not exist", hint="create the folder, or choose another path"
+        )
     if os.path.lexists(file) and not overwrite:
-        hint = f"name another, or use {option}" if option else "name another, or move it away"
-        raise ConfigurationError(doing, "it exists already", hint=hint)
+        hint = (
+            f"choose another name, or use {option}"
+            if option
+            else "choose another name, or move the existing file"
+        )
+        raise ConfigurationError(doing, "the file already exists", hint=hint)
 
 
 @contextmanager

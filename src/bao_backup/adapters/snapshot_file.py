@@ -13,7 +13,7 @@ from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundErr
 from bao_backup.core.storage.objects import Stored
 
 CHUNK = 1 << 20
-_HINT = "name a file with a whole snapshot, as the download command writes it"
+_HINT = "pass a complete snapshot file, such as one written by the download command"
 
 
 class SnapshotFile:
@@ -32,7 +32,7 @@ class SnapshotFile:
 
     def head(self, key: str) -> Stored:
         """The file as it is now."""
-        doing = f"look at the file {self._path}"
+        doing = f"inspect the file {self._path}"
         self._check(doing, key)
         try:
             found = os.stat(self._path)
@@ -40,8 +40,8 @@ class SnapshotFile:
             raise _failed(doing, error) from error
         if not stat.S_ISREG(found.st_mode):
             # A pipe can be read only once, and opening one without a writer blocks for ever.
-            why = "it is not a regular file, and must be read twice"
-            raise StorageError(doing, why, hint="write the snapshot into a file first, and name that")
+            why = "the path is not a regular file, but the snapshot must be read twice"
+            raise StorageError(doing, why, hint="save the snapshot to a file first, and pass that file")
         return self._stored(found)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
@@ -64,7 +64,7 @@ class SnapshotFile:
 
     def _check(self, doing: str, key: str) -> None:
         if key != str(self._path):
-            raise ObjectNotFoundError(doing, f"it is not {key}", hint=_HINT)
+            raise ObjectNotFoundError(doing, f"the file is not {key}", hint=_HINT)
 
     def _stored(self, found: os.stat_result) -> Stored:
         return Stored(
@@ -76,8 +76,8 @@ class SnapshotFile:
 
     def _compare(self, doing: str, file: BinaryIO, etag: str | None) -> None:
         if etag not in (None, self._stored(os.fstat(file.fileno())).etag):
-            hint = "restore again when no program writes to it"
-            raise ObjectChangedError(doing, "it was changed meanwhile", hint=hint)
+            hint = "restore again when no other program is writing to the file"
+            raise ObjectChangedError(doing, "the file was modified in the meantime", hint=hint)
 
 
 def _failed(doing: str, error: OSError) -> StorageError:

@@ -45,7 +45,7 @@ def read_secret_folder(folder: str) -> Mapping[str, str]:
     try:
         names = sorted(KNOWN_CREDENTIALS & {file.name for file in path.iterdir()})
     except OSError as error:
-        hint = "create it with a file for each key, as accessKeyId and secretAccessKey"
+        hint = "create the folder with one file for each key, such as accessKeyId and secretAccessKey"
         raise unreadable(folder, doing, error, hint=hint) from error
     return {name: read_text(path / name, f"read {name} in {folder}", strict=True) for name in names}
 
@@ -54,8 +54,8 @@ def _read_credentials_file(path: Path, doing: str) -> Mapping[str, str]:
     values = parse_credentials(read_text(path, doing), os.environ.get("AWS_PROFILE", "").strip(), doing)
     # Without keys, the machine's identity would be used silently.
     if not find_credentials(values).keys() - {"region", "caCert"}:
-        hint = "write lines such as AWS_ACCESS_KEY_ID=..., or give an AWS credentials file with keys"
-        raise ConfigurationError(doing, "the file has no credentials of a store", hint=hint)
+        hint = "use lines such as AWS_ACCESS_KEY_ID=..., or an AWS credentials file that contains keys"
+        raise ConfigurationError(doing, "the file contains no storage credentials", hint=hint)
     return values
 
 
@@ -68,10 +68,14 @@ def require_credentials(folder: str) -> Mapping[str, str]:
     if any(value.strip() for value in values.values()):
         return values
     there = sorted(file.name for file in Path(folder).iterdir() if not file.name.startswith("."))
-    why = f"it has none that is known, only {', '.join(there[:10])}" if there else "it is empty"
+    why = (
+        f"no recognized credentials were found, only {', '.join(there[:10])}"
+        if there
+        else "the folder is empty"
+    )
     if values:
-        why = f"nothing is in {', '.join(values)}"
-    hint = f"name the keys as one of {', '.join(sorted(KNOWN_CREDENTIALS))}"
+        why = f"these files are empty: {', '.join(values)}"
+    hint = f"use these key names: {', '.join(sorted(KNOWN_CREDENTIALS))}"
     raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
 
 

@@ -183,7 +183,7 @@ def _exchange(
         while limit and (piece := response.read1(1 << 16)):
             content += piece
             if len(content) > limit:
-                raise AnswerTooLargeError(f"its answer exceeds the limit of {limit} bytes")
+                raise AnswerTooLargeError(f"the response exceeds the limit of {limit} bytes")
         named = {name.lower(): value for name, value in response.headers.items()}
         return HttpAnswer(response.status, bytes(content), named)
 
@@ -195,18 +195,20 @@ def _close_all(idle: list[_Idle]) -> None:
 
 
 _REASONS: tuple[tuple[type[Exception], str], ...] = (
-    (TimeoutError, "no answer in time"),
-    (ssl.SSLCertVerificationError, "its certificate does not verify"),
+    (TimeoutError, "the request timed out"),
+    (ssl.SSLCertVerificationError, "the certificate failed verification"),
     (ssl.SSLError, "the TLS handshake failed"),
-    (socket.gaierror, "its name does not resolve"),
+    (socket.gaierror, "the host name does not resolve"),
     (ConnectionRefusedError, "the connection was refused"),
-    (RemoteDisconnected, "it closed the connection without an answer"),
-    (HTTPException, "it did not send a complete answer"),
+    (RemoteDisconnected, "the connection was closed without a response"),
+    (HTTPException, "the response was incomplete"),
 )
 
 
 def _why(cause: OSError | HTTPException) -> str:
-    if isinstance(cause, ProxyError | AnswerTooLargeError):
+    if isinstance(cause, ProxyError):
+        return f"the proxy {cause}"
+    if isinstance(cause, AnswerTooLargeError):
         return str(cause)
     if known := next((why for kind, why in _REASONS if isinstance(cause, kind)), ""):
         return known

@@ -108,7 +108,7 @@ class _Replies:
         line = self._source.readline(size)
         self._left -= len(line)
         if self._left < 0 or time.monotonic() > self._deadline:
-            raise ConnectionAbortedError("its replies do not end")
+            raise ConnectionAbortedError("the server's replies exceeded the size or time limit")
         return line
 
 

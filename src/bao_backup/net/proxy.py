@@ -58,7 +58,7 @@ class Proxy:
         # It writes a length as `chr(length).encode()`, which has two bytes from 128 on.
         socks.chr = lambda length: SimpleNamespace(encode=lambda: bytes([length]))
         if any(len(each.encode()) > _SOCKS_LONGEST for each in (self.user, self.password, host)):
-            raise ProxyError(f"takes no name or password of more than {_SOCKS_LONGEST} bytes")
+            raise ProxyError(f"does not support names or passwords longer than {_SOCKS_LONGEST} bytes")
         try:
             through = socks.create_connection(
                 (host, port),
@@ -73,7 +73,7 @@ class Proxy:
         except socks.ProxyError as error:
             cause = error.socket_err or error
             if isinstance(cause, socks.ProxyError):
-                raise ProxyError(f"refuses the connection ({cause.msg})") from error
+                raise ProxyError(f"refused the connection ({cause.msg})") from error
             raise cause from None
         reached = socket.socket(fileno=through.detach())
         reached.settimeout(seconds)
@@ -120,8 +120,8 @@ def read_proxy(source: str, url: str) -> Proxy:
             return Proxy(source, parts.scheme, parts.hostname, port, user, password, url)
     except ValueError:
         pass  # its text may repeat the password
-    why = "it is not a URL like http://proxy.example.com:3128 or socks5://localhost:1080"
-    raise ConfigurationError(f"use the proxy of {source}", why, hint="correct it, or unset it")
+    why = "the value is not a URL such as http://proxy.example.com:3128 or socks5://localhost:1080"
+    raise ConfigurationError(f"use the proxy from {source}", why, hint="correct or unset the proxy setting")
 
 
 def _variable(name: str) -> tuple[str, str]:

@@ -63,6 +63,8 @@ def test_another_interface_does_not(tmp_path: Path) -> None:
     """Another interface may lead out of the namespace."""
     with (
         listener(tmp_path, *NAMESPACE, interface="way-out") as stream,
-        pytest.raises(NotIsolatedError, match="more than a loopback interface: way-out"),
+        pytest.raises(
+            NotIsolatedError, match="only a loopback interface in the server's network, but found way-out"
+        ),
     ):
         prove_isolation(stream)

@@ -18,9 +18,9 @@ FULL = "[ERROR] storage.raft: failed to commit logs: error=write /data/raft.db: 
 @pytest.mark.parametrize(
     ("log", "end", "words", "of_machine"),
     [
-        ("panic: page 7 is corrupt\n\ngoroutine 1", "exit 2", "it ended: panic: page 7 is corrupt", False),
+        ("panic: page 7 is corrupt\n\ngoroutine 1", "exit 2", "exited: panic: page 7 is corrupt", False),
         ("fatal error: runtime: out of memory", "exit 2", "out of memory", True),
-        ("", "kill -KILL $$", "a signal ended it (killed)", True),
+        ("", "kill -KILL $$", "killed by a signal (killed)", True),
         ("==> OpenBao shutdown triggered", "exit 0", "shutdown triggered", True),
         (GAVE_UP.format("invalid character"), "", "post-unseal setup failed: invalid character", False),
         (GAVE_UP.format("too many open files"), "", "too many open files", True),

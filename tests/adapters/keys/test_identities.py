@@ -14,7 +14,7 @@ from bao_backup.wiring import identities_in
 #: Only their beginnings are looked at. Debian's age is older than post-quantum keys.
 OTHERS = {
     "a post-quantum key": "AGE-SECRET-KEY-PQ-1QQQQQQQQ",
-    "a key for a plugin of age": "AGE-PLUGIN-YUBIKEY-1QQQQQQQQ",
+    "a key for an age plugin": "AGE-PLUGIN-YUBIKEY-1QQQQQQQQ",
 }
 
 
@@ -137,7 +137,7 @@ def test_what_is_no_identity(tmp_path):
     (tmp_path / "cut").write_text(person(tmp_path / "age").identity.read_text()[:-5])
     (tmp_path / "half").write_text(owner.identity.read_text()[:200])
     (tmp_path / "empty").touch()
-    causes = {"key.pub": "a public key", "cut": "cut off", "half": "incomplete", "empty": "no private key"}
-    for name, cause in (causes | {other.identity.name: "another type"}).items():
+    causes = {"key.pub": "a public key", "cut": "truncated", "half": "incomplete", "empty": "no private key"}
+    for name, cause in (causes | {other.identity.name: "unsupported type"}).items():
         assert cause in refusal(tmp_path / name)
     assert opens(owner._replace(identity=tmp_path))

@@ -211,7 +211,7 @@ def test_azure_asks_for_the_named_key_only(version: str, tmp_path: Path, azure: 
 def test_azure_has_its_address_in_the_key(tmp_path: Path, azure: AzureVault) -> None:
     """An additional endpoint is refused, not ignored."""
     answer = prove_azure(tmp_path, azure, "--kms-endpoint", azure.url)
-    assert (answer.code, "leave --kms-endpoint out" in answer.err) == (1, True)
+    assert (answer.code, "remove --kms-endpoint" in answer.err) == (1, True)
     answer = prove_azure(tmp_path, azure, "--kms", AWS_KEY)
     assert (answer.code, "https://VAULT.vault.azure.net/keys/KEY" in answer.err) == (1, True)
     assert azure.asked == []

@@ -98,7 +98,7 @@ def test_newer_schema(tmp_path: Path) -> None:
     before = file.read_bytes()
     with pytest.raises(ConfigurationError) as caught:
         Database(file)
-    assert f"its schema is version {SCHEMA_VERSION + 1}" in caught.value.message
+    assert f"the schema version is {SCHEMA_VERSION + 1}" in caught.value.message
     assert "newer" in caught.value.hint
     assert file.read_bytes() == before
 
@@ -112,7 +112,7 @@ def test_damaged(tmp_path: Path, content: bytes) -> None:
     file.write_bytes(content)
     with pytest.raises(ConfigurationError) as caught:
         Database(file)
-    assert "move the file away" in caught.value.hint
+    assert "move the file aside" in caught.value.hint
     assert file.read_bytes() == content
 
 
@@ -318,7 +318,7 @@ def test_a_damaged_page_in_the_middle_has_the_same_remedy(tmp_path: Path) -> Non
         opened.write(b"\xff" * (size // 4))
     with closing(Database(file)) as database, pytest.raises(InternalError) as caught:
         database.complaints()
-    assert "move the file away" in caught.value.hint
+    assert "move the file aside" in caught.value.hint
 
 
 def test_a_file_without_content_is_noticed(tmp_path: Path) -> None:

@@ -190,7 +190,7 @@ def test_two_restores_at_once_are_refused(memory: Memory) -> None:
     """The second restore gets an error that names the first one."""
     with (
         memory.restore().hold(NOW),
-        pytest.raises(ConfigurationError, match=f"under way, by the process {os.getpid()}"),
+        pytest.raises(ConfigurationError, match=rf"in progress \(process {os.getpid()}\)"),
         memory.restore().hold(NOW),
     ):
         raise AssertionError
@@ -204,7 +204,7 @@ def test_a_backup_that_is_under_way_is_waited_for_by_a_person(memory: Memory) ->
     assert claim is not None
     memory.close()
     for act in (memory.restore().check, memory.restore().hold(NOW).__enter__):
-        with pytest.raises(ConfigurationError, match="the run backup-prod-1 of default/prod is under way"):
+        with pytest.raises(ConfigurationError, match="the run backup-prod-1 of default/prod is in progress"):
             act()
     os.close(claim)
     assert memory.restore().check() == 1
@@ -213,7 +213,7 @@ def test_a_backup_that_is_under_way_is_waited_for_by_a_person(memory: Memory) ->
 def test_a_backup_that_the_manager_is_about_to_begin(memory: Memory) -> None:
     """It is written down and has no process yet."""
     memory.lock(BACKUP)
-    with pytest.raises(ConfigurationError, match="is about to begin or to end the run backup-prod-1"):
+    with pytest.raises(ConfigurationError, match="is starting or finishing the run backup-prod-1"):
         memory.restore().check()
 
 

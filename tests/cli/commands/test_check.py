@@ -50,7 +50,7 @@ def test_a_table_for_people(command: Command, world: World) -> None:
     (number,) = (number for number, line in enumerate(lines) if line.startswith("leader "))
     assert "connection refused" in lines[number]
     assert lines[number + 1].strip().startswith("-> check that the cluster is running and unsealed")
-    assert any("there is no such folder" in line for line in lines)
+    assert any("the folder does not exist" in line for line in lines)
     assert not answer.err
 
 
@@ -141,7 +141,7 @@ def test_suspended(command: Command, world: World) -> None:
     """The output says that no slot will start."""
     world.configure(world.document(suspend=True))
     (line,) = (x for x in command("check", "--output", "json").json["lines"] if x["name"] == "nextSlot")
-    assert line["words"].startswith("none: spec.backup.suspend is true")
+    assert line["words"].startswith("none, because spec.backup.suspend is true")
 
 
 def test_leftovers_are_never_listed(command: Command, world: World) -> None:

@@ -37,10 +37,10 @@ def temporary(tmp_path, monkeypatch):
         (
             "1.9.0",
             1,
-            "DrillServerMissing: cannot find a server for the drill: the backup is of OpenBao 2.0.0",
+            "DrillServerMissing: cannot find a server for the drill: the backup is from OpenBao 2.0.0",
         ),
         ("none", 1, "DrillServerMissing: cannot ask "),
-        ("2.7.2", 1, "it is a launcher, and the program behind it was not found"),
+        ("2.7.2", 1, "the file is a wrapper, and the binary that it starts was not found"),
     ],
 )
 def test_a_server_that_cannot_take_part(
@@ -64,7 +64,7 @@ def test_the_path_is_searched_for_the_product_of_the_backup(
     monkeypatch.setenv("PATH", path)
     answer = command("drill", str(GENUINE), config=None)
     assert (answer.code, [each for each in unfit if each not in answer.err]) == (1, [])
-    assert "install OpenBao; to check a migration, name the other one with --server-binary" in answer.err
+    assert "install OpenBao; to test a migration, set --server-binary to the other product" in answer.err
     fitting = program(tmp_path / "d", "2.7.2")
     monkeypatch.setenv("PATH", f"{path}:{tmp_path / 'd'}")
     assert f"isolate {fitting}" in command("drill", str(GENUINE), config=None).err

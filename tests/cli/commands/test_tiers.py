@@ -109,7 +109,7 @@ def test_download_prints_the_command_that_thaws(world, bucket, command):
     assert both in command("download", key, "x.snap").complaint
     assert f"{thaw} {tiering} --restore-request '{{}}'" in command("download", tiering, "x.snap").complaint
     bucket.thawed = {key: False, f"{key}.json": False}
-    assert "it is being thawed" in command("download", key, "x.snap").complaint
+    assert "is being restored from the archive tier" in command("download", key, "x.snap").complaint
     bucket.thawed = {key: True}
     answer = command("download", key, "x.snap")
     assert (answer.code, "against its internal checksums only" in answer.err) == (0, True)
@@ -205,11 +205,11 @@ def moved(when, storage_class):
     [
         (moved("<Days>0</Days>", "DEEP_ARCHIVE"), "Warning", "to DEEP_ARCHIVE after 0 days"),
         (moved("<Days>0</Days>", "GLACIER_IR") + moved("<Days>90</Days>", "GLACIER"), "Passed", "90 days"),
-        (moved("<Date>2020-01-01T00:00:00Z</Date>", "GLACIER"), "Warning", "by the date 2020-01-01"),
+        (moved("<Date>2020-01-01T00:00:00Z</Date>", "GLACIER"), "Warning", "starting on 2020-01-01"),
         (
             "<Expiration><Date>2099-01-01T00:00:00Z</Date></Expiration>",
             "Warning",
-            "removes objects by the date",
+            "removes objects starting on 2099-01-01",
         ),
     ],
 )
@@ -238,7 +238,7 @@ def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
     )
     assert "after 300 days, despite the pin" in command("pin", key).err
     line = lifecycle_line(bucket, command)
-    assert (line["state"], f"the pin of {key}" in line["words"]) == ("Warning", True)
+    assert (line["state"], f"the pinned backup {key}" in line["words"]) == ("Warning", True)
 
 
 def test_pin_claims_no_rule_that_it_has_not_seen(world, bucket, command):
@@ -317,4 +317,4 @@ def test_an_error_is_that_of_the_buckets_region(world, command, monkeypatch):
 
     with HttpServer(answer) as server:
         configure(world, server)
-        assert "the secret key is not that of the access key" in command("list").complaint
+        assert "the secret key does not match the access key" in command("list").complaint

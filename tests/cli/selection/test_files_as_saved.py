@@ -56,9 +56,9 @@ def test_the_same_result_as_a_clean_file(policy):
         ("maxCount: ", "maxCount:\u00a0", "a no-break space"),
         ("*/5 *", "*/5\u00a0*", "a no-break space"),
         ("  name", "\tname", "indent line 4 with spaces"),
-        ("apiVersion", "```yaml\napiVersion", "remove the fence"),
-        ("10", "0x_", "not of its YAML type"),
-        ("10", "!!bool many", "not of its YAML type"),
+        ("apiVersion", "```yaml\napiVersion", "remove the Markdown code fence"),
+        ("10", "0x_", "invalid for its YAML type"),
+        ("10", "!!bool many", "invalid for its YAML type"),
         ("OpenBaoCluster", "OpenbaoCluster", "c.yaml:2: kind: this document is ignored"),
     ],
 )

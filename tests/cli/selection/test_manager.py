@@ -101,7 +101,7 @@ def test_a_kubeconfig_that_is_not_there(command: Command, world: World) -> None:
     """The error names the file and the option."""
     answer = command("status", "--kubeconfig", str(world.folder / "none"), config=None)
     assert (answer.code, answer.out) == (1, "")
-    assert "none: there is no such file; name another with --kubeconfig" in answer.complaint
+    assert "none: the file does not exist; pass another file with --kubeconfig" in answer.complaint
 
 
 @pytest.mark.parametrize(

@@ -94,7 +94,7 @@ def test_a_check_in_one_line(command: Command, shell: str) -> None:
     assert answer.code == 0
     assert "from BAO_ADDR" in answer.err
     assert "token: (not shown), from BAO_TOKEN" in answer.err
-    assert "the login may read sys/storage/raft/snapshot" in answer.out
+    assert "the login can read sys/storage/raft/snapshot" in answer.out
 
 
 def test_a_server_beside_a_document(command: Command) -> None:

@@ -169,7 +169,7 @@ def test_a_secret_with_names_of_another_tool(
     world.configure(world.document(target=target))
     answer = command(line)
     assert answer.code == 1
-    assert "it has none that is known, only cloud" in answer.complaint
+    assert "no recognized credentials were found, only cloud" in answer.complaint
     assert "hidden" not in answer.err
 
 

@@ -134,5 +134,5 @@ def test_the_user_is_that_of_kubectl(desk, form, more):
 def test_groups_without_a_user_are_refused(desk):
     """To ignore them would give more rights."""
     desk.write("certificate", "somebody", **{"as-groups": ["readers"]})
-    with pytest.raises(ConfigurationError, match="need a user"):
+    with pytest.raises(ConfigurationError, match="require a user"):
         desk.run(who)

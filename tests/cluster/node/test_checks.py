@@ -60,7 +60,7 @@ def test_a_wrong_one(site: NodeSite) -> None:
     assert (found["status"], found["reason"]) == ("False", "LoginFailed")
     assert "login: " in found["message"]
     assert "write: " in found["message"]
-    assert "the store does not allow it" in found["message"]
+    assert "the store denied access" in found["message"]
     site.until("the event", lambda: "ConfigurationNotProven" in dict(site.told("wrong")))
     assert dict(site.told("wrong"))["ConfigurationNotProven"] == f"LoginFailed: {found['message']}"
 

@@ -93,7 +93,7 @@ def test_a_wrong_role(site: NodeSite) -> None:
 def test_too_little_memory(site: NodeSite) -> None:
     """A killed container leaves no result, so the message names the limit."""
     message = failed(site, "little-memory", "OutOfMemory")
-    assert f"its limit of {LITTLE_MEMORY}" in message
+    assert f"its memory limit of {LITTLE_MEMORY}" in message
     site.change("little-memory", {"spec": {"backup": {"jobTemplate": None}}})
     succeeds(site, "little-memory")
 

@@ -113,7 +113,7 @@ def test_a_webhook_is_signed_as_standard_webhooks():
 
 
 @pytest.mark.parametrize(
-    ("body", "why"), [("OK (not found)", "no such check"), ("OK (rate limited)", "too many")]
+    ("body", "why"), [("OK (not found)", "the check was not found"), ("OK (rate limited)", "rate limited")]
 )
 def test_a_ping_that_healthchecks_ignores_has_failed(body, why):
     """Its status is 200. An ending that was copied with the URL is dropped."""
@@ -128,7 +128,7 @@ def test_uptime_kuma_gets_up_and_down_only():
     """It would take a start or a trial for a success."""
     with Hook() as hook:
         kuma = open_notifier(Receiver("kuma", f"{hook.url}/api/push/a1?status=up&msg=OK&ping="))
-        assert "no trial" in send_test(kuma)
+        assert "no test message" in send_test(kuma)
         for each in (Kind.START, Kind.FAILURE, Kind.SUCCESS):
             kuma.send(replace(MESSAGE, kind=each))
     sent = [(each.method, each.path, each.query["status"]) for each in hook.accepted]

@@ -113,7 +113,7 @@ def test_a_refused_event_is_repeated_alone(service):
     """The others have arrived."""
     pager = open_notifier(Receiver("pager", "pagerduty://key@api"))
     service.refuses = lambda body: "ns/a" in body
-    with pytest.raises(NotificationError, match="answered 429"):
+    with pytest.raises(NotificationError, match="returned 429"):
         pager.send(message("abc"))
     service.refuses = lambda _: False
     pager.send(message("abc"))
@@ -172,7 +172,7 @@ def test_apprise_is_asked_before_a_url_is_a_webhook(url, kind):
 )
 def test_a_summary_that_cannot_be_sent_is_refused(url):
     """It would page somebody, or count as a sign of life."""
-    with pytest.raises(ConfigurationError, match="summary"):
+    with pytest.raises(ConfigurationError, match="summaries"):
         open_notifier(Receiver("ops", url))
 
 
@@ -186,10 +186,10 @@ def test_the_failures_of_mail_are_told_apart(tmp_path, monkeypatch):
         open_notifier(Receiver("mail", url), 30).send(replace(message("a"), kind=Kind.TEST))
 
     with Mailbox(context=authority.server_context("mail")) as mailbox:
-        with pytest.raises(NotificationError, match="certificate does not verify"):
+        with pytest.raises(NotificationError, match="certificate failed verification"):
             send(SECRET)
         monkeypatch.setenv("SSL_CERT_FILE", str(authority.ca_file))
-        with pytest.raises(NotificationError, match="refused the user or the password"):
+        with pytest.raises(NotificationError, match="rejected the username or password"):
             send("wrong")
         send(SECRET)
     assert len(mailbox.accepted) == 1

@@ -264,7 +264,9 @@ def test_azure() -> None:
             },
         )
         facts = open_vendor("azure", server.url).describe()
-    assert facts == StoreFacts(lock=True, lock_default="a policy of the container", encryption="scope-1")
+    assert facts == StoreFacts(
+        lock=True, lock_default="the container's immutability policy", encryption="scope-1"
+    )
 
 
 def test_azure_without_rights() -> None:

@@ -32,9 +32,9 @@ def test_keys(place: Place, key: str) -> None:
     """A key is kept unchanged, with any characters, or refused if the store would change it."""
     store = place.store
     if place.traits.refuses and re.search(place.traits.refuses, key):
-        with pytest.raises(ConfigurationError, match="would change"):
+        with pytest.raises(ConfigurationError, match="would alter"):
             store.put(key, iter([b"body"]))
-        with pytest.raises(ConfigurationError, match="would change"):
+        with pytest.raises(ConfigurationError, match="would alter"):
             store.create(key, b"body")
         assert keys(store) == []
         return

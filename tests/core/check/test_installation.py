@@ -51,12 +51,12 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
         (
             {"status.phase": "Failed"},
             SEEN,
-            ["cluster Warning default/prod in openbao.org gets no backup now: status"],
+            ["cluster Warning default/prod in openbao.org is not being backed up: status"],
         ),
         (
             {f"{B}.jwtAuthRole": ""},
             SEEN,
-            ["cluster Warning default/prod in openbao.org gets no backup now: no Open"],
+            ["cluster Warning default/prod in openbao.org is not being backed up: no Open"],
         ),
         (IMAGE, UNSEEN, ["cluster Passed", "allowed Warning default/prod: spec.backup.image"]),
         # The manager knows what its installation allows.
@@ -64,7 +64,7 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
         (
             IMAGE,
             BackupStatus(observed_generation=2, conditions=(REFUSED,)),
-            ["cluster Failed back up default/prod"],
+            ["cluster Failed cannot back up default/prod"],
         ),
         # Its verdict is about the document before the last change.
         ({}, BackupStatus(observed_generation=1, conditions=(REFUSED,)), ["cluster Passed"]),
@@ -74,7 +74,10 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
             SEEN,
             [
                 "cluster Passed",
-                "ignored Warning default/prod: without effect here: spec.upgrade.preUpgradeSnapshot",
+                (
+                    "ignored Warning default/prod: these fields have no effect in bao-backup: "
+                    "spec.upgrade.preUpgradeSnapshot"
+                ),
             ],
         ),
     ],
@@ -97,13 +100,11 @@ def test_drills_of_encrypted_backups_need_an_identity(tmp_path) -> None:
 def test_an_invalid_document_fails() -> None:
     """With all its problems."""
     assert lines(None, problems=(Problem("spec.a", "expected b"), Problem("spec.c", "expected d"))) == [
-        "cluster Failed read the document default/prod: spec.a: expected b; spec.c: expected d"
+        "cluster Failed cannot read the document default/prod: spec.a: expected b; spec.c: expected d"
     ]
 
 
 def test_a_cluster_in_both_groups() -> None:
     """The line says which document counts."""
     (line,) = lines(parse_cluster(document(READY), strict=False), SEEN, ("kubebao.org", "openbao.org"))
-    assert (
-        line == "cluster Passed default/prod in kubebao.org (the one in openbao.org does not count) is valid"
-    )
+    assert line == "cluster Passed default/prod in kubebao.org (the one in openbao.org is ignored) is valid"

@@ -61,7 +61,7 @@ def test_offset(theirs: float, offset: float) -> None:
 @pytest.mark.parametrize(
     ("offset", "state", "words", "remedy"),
     [
-        (None, S, "does not tell", False),
+        (None, S, "does not report", False),
         (0, P, "agree", False),
         (1.9, P, "agree", False),
         (2, P, "2.0s ahead of", False),
@@ -98,7 +98,7 @@ def test_slots() -> None:
     assert line.remedy == ""
     assert judge_slots(None, NOW).state is S
     suspended = judge_slots(hourly, NOW, suspended=True)
-    assert suspended.words.startswith("none: spec.backup.suspend is true")
+    assert suspended.words.startswith("none, because spec.backup.suspend is true")
     assert suspended.remedy
 
 
@@ -178,8 +178,8 @@ def test_nothing_is_told(name: str) -> None:
         (False, None, "off", False),
         (True, None, "on", False),
         (True, RetentionPolicy(), "on", False),
-        (True, DROPS, "stay as old versions", True),
-        (False, DROPS, "are lost", False),
+        (True, DROPS, "remain as old versions", True),
+        (False, DROPS, "cannot be recovered", False),
     ],
 )
 def test_versioning(versioning: bool, retention: RetentionPolicy | None, words: str, remedy: bool) -> None:
@@ -193,12 +193,12 @@ def test_versioning(versioning: bool, retention: RetentionPolicy | None, words: 
     ("lock", "days", "state", "words"),
     [
         (False, 0, P, "off"),
-        (False, 7, F, "asks for 7 days, and the store locks nothing"),
-        (True, 0, P, "on, and nothing asks for it"),
+        (False, 7, F, "is set to 7 days, but object lock is not enabled"),
+        (True, 0, P, "on, but not used"),
         (True, 7, P, "each backup is locked for 7 days"),
-        (UnknownFact.NOT_PERMITTED, 7, N, "may not see"),
-        (UnknownFact.NOT_OFFERED, 7, N, "does not tell"),
-        (UnknownFact.NOT_OFFERED, 0, S, "does not tell"),
+        (UnknownFact.NOT_PERMITTED, 7, N, "has no permission to read"),
+        (UnknownFact.NOT_OFFERED, 7, N, "does not report"),
+        (UnknownFact.NOT_OFFERED, 0, S, "does not report"),
     ],
 )
 def test_locks(lock: bool | UnknownFact, days: int, state: LineState, words: str) -> None:
@@ -212,7 +212,9 @@ def test_locks(lock: bool | UnknownFact, days: int, state: LineState, words: str
 def test_a_lock_of_the_store() -> None:
     """The store's own default lock is reported."""
     facts = StoreFacts(lock=True, lock_default="GOVERNANCE for 3 days")
-    assert "by itself the store locks each object: GOVERNANCE for 3 days" in line_of("lock", facts).words
+    assert (
+        "the store also locks each object by default: GOVERNANCE for 3 days" in line_of("lock", facts).words
+    )
 
 
 @pytest.mark.parametrize(
@@ -255,21 +257,26 @@ WEEK = RetentionPolicy(max_age=timedelta(days=7))
 @pytest.mark.parametrize(
     ("rule", "retention", "words", "remedy"),
     [
-        (ExpiryRule(prefix="other/", days=1), WEEK, "no rule", False),
-        (ExpiryRule(prefix="team/default/prod-2", days=1), WEEK, "no rule", False),
-        (ExpiryRule(days=7), WEEK, "after 7 days: not before", False),
-        (ExpiryRule(id="r", days=6), WEEK, "the rule r removes objects after 6 days, and backups", True),
-        (ExpiryRule(prefix="team/", days=6), WEEK, "to be kept for 7 days", True),
-        (ExpiryRule(prefix=f"{PREFIX}/20", days=6), WEEK, "to be kept for 7 days", True),
-        (ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6), WEEK, "not before", False),
+        (ExpiryRule(prefix="other/", days=1), WEEK, "no lifecycle rule", False),
+        (ExpiryRule(prefix="team/default/prod-2", days=1), WEEK, "no lifecycle rule", False),
+        (ExpiryRule(days=7), WEEK, "after 7 days: no earlier than", False),
+        (
+            ExpiryRule(id="r", days=6),
+            WEEK,
+            "the rule r removes objects after 6 days, but retention keeps backups",
+            True,
+        ),
+        (ExpiryRule(prefix="team/", days=6), WEEK, "retention keeps backups for 7 days", True),
+        (ExpiryRule(prefix=f"{PREFIX}/20", days=6), WEEK, "retention keeps backups for 7 days", True),
+        (ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6), WEEK, "no earlier than", False),
         (
             ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6),
             replace(WEEK, pre_upgrade=ClassPolicy(max_age=timedelta(days=30))),
-            "of the class pre-upgrade are to be kept for 30 days",
+            "retention keeps backups of the class pre-upgrade for 30 days",
             True,
         ),
         (ExpiryRule(days=400, conditional=True), None, "removes some objects after 400 days", True),
-        (ExpiryRule(days=400), DROPS, "without a limit of age", True),
+        (ExpiryRule(days=400), DROPS, "with no age limit", True),
     ],
 )
 def test_lifecycle(rule: ExpiryRule, retention: RetentionPolicy | None, words: str, remedy: bool) -> None:
@@ -282,8 +289,8 @@ def test_lifecycle(rule: ExpiryRule, retention: RetentionPolicy | None, words: s
 @pytest.mark.parametrize(
     ("rules", "words", "remedy"),
     [
-        ((), "no rule removes", False),
-        ((ExpiryRule(prefix="other/", days=1),), "no rule removes", False),
+        ((), "no lifecycle rule removes", False),
+        ((ExpiryRule(prefix="other/", days=1),), "no lifecycle rule removes", False),
         ((ExpiryRule(days=7), ExpiryRule(prefix="team/", days=3)), "after 3 days", False),
         ((ExpiryRule(days=1),), "after 1 day", True),
     ],
@@ -298,7 +305,7 @@ def test_abandoned_uploads(rules: tuple[ExpiryRule, ...], words: str, remedy: bo
 def test_encryption() -> None:
     """The encryption that the upload requests takes precedence over the store's default."""
     facts = StoreFacts(encryption="AES256")
-    assert line_of("encryption", facts).words == "by the store itself: AES256"
+    assert line_of("encryption", facts).words == "the store's default: AES256"
     assert line_of("encryption", facts, encryption="aws:kms").words.endswith("each upload: aws:kms")
     assert line_of("encryption", StoreFacts(encryption="")).words == "none"
 
@@ -306,7 +313,7 @@ def test_encryption() -> None:
 def test_space() -> None:
     """Less space than the largest backup is a warning; the folder's owner is reported."""
     facts = StoreFacts(free=2 << 30, access="owner 0")
-    assert line_of("space", facts).words == "2.0 GiB are free; owner 0"
+    assert line_of("space", facts).words == "2.0 GiB free; owner 0"
     assert not line_of("space", facts, largest=2 << 30).remedy
     assert line_of("space", facts, largest=3 << 30).remedy
 
@@ -328,7 +335,10 @@ def test_a_report_fails_with_its_first_line_that_did() -> None:
     assert report.exit_code == 2
     result = result_of(report, started=NOW, finished=NOW)
     assert (result.outcome, result.reason, result.exit_code) == ("Failed", "LoginFailed", 2)
-    assert result.message == "login: log in: refused; another role | write: create x: denied; allow it"
+    assert (
+        result.message
+        == "login: cannot log in: refused; another role | write: cannot create x: denied; allow it"
+    )
 
 
 def test_a_report_without_a_failure_proves_the_configuration() -> None:
@@ -336,7 +346,7 @@ def test_a_report_without_a_failure_proves_the_configuration() -> None:
     report = CheckReport(namespace="default", name="prod", lines=(LINES[0], LINES[2], LINES[3]))
     result = result_of(report, started=NOW, finished=NOW)
     assert (report.exit_code, result.outcome, result.reason) == (0, "Succeeded", "ConfigurationProven")
-    assert result.message == "the configuration is proven: 1 passed, 1 not permitted"
+    assert result.message == "the configuration passed the check: 1 passed, 1 not permitted"
 
 
 def test_the_result_fits_a_termination_message() -> None:

@@ -25,8 +25,8 @@ STATIC = Seal(type="static", shares=3, threshold=2)
     [
         (None, ""),
         ({SNAPSHOT_PATH: frozenset({"read"})}, ""),
-        ({SNAPSHOT_PATH: frozenset({"root"})}, "more than a backup needs: root"),
-        ({SNAPSHOT_PATH: frozenset({"read", "update"})}, "more than a backup needs: update"),
+        ({SNAPSHOT_PATH: frozenset({"root"})}, "more permissions than a backup needs: root"),
+        ({SNAPSHOT_PATH: frozenset({"read", "update"})}, "more permissions than a backup needs: update"),
     ],
 )
 def test_rights(found: Capabilities, more: str) -> None:
@@ -79,7 +79,7 @@ def test_nodes(other: Node, remedy: str) -> None:
     """A faulty node is not a failure of backups; it is reported with what to do."""
     line = judge_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
     assert line.state is LineState.PASSED
-    assert line.words == "2 nodes asked, https://bao-0:8200 leads; that address is one node"
+    assert line.words == "2 nodes queried, the leader is https://bao-0:8200; that address is one node"
     assert (remedy in line.remedy) if remedy else not line.remedy
 
 
@@ -88,4 +88,4 @@ def test_nodes_without_an_address(members: tuple[str, ...] | None, told: bool) -
     """Members that no address leads to: backups stop when the leader changes."""
     line = judge_nodes((ACTIVE,), members, LEADER, Route())
     assert ("the cluster has 3" in line.words) == told
-    assert ("give the address of each node" in line.remedy) == told
+    assert ("list the address of every node" in line.remedy) == told

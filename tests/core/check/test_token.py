@@ -14,9 +14,13 @@ DAY = 24 * 3600
     ("facts", "words", "remedy"),
     [
         (LoginFacts(known=True), "does not expire", ""),
-        (LoginFacts(known=True, seconds_left=3 * DAY), "ends in 3d", "every backup fails"),
-        (LoginFacts(known=True, seconds_left=DAY, periodic=True), "without one it ends in 1d", ""),
-        (LoginFacts(known=True, uses_left=5, seconds_left=DAY), "5 uses left", "each backup needs several"),
+        (LoginFacts(known=True, seconds_left=3 * DAY), "expires in 3d", "every backup will fail"),
+        (LoginFacts(known=True, seconds_left=DAY, periodic=True), "without a run it expires in 1d", ""),
+        (
+            LoginFacts(known=True, uses_left=5, seconds_left=DAY),
+            "5 uses left",
+            "each backup takes several uses",
+        ),
         (LoginFacts(known=False), "the next line shows", ""),
         (LoginFacts(), "may not read when it expires", "auth/token/lookup-self"),
     ],

@@ -158,7 +158,7 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
     ({**FILE, f"{T}.metadata": {"a": "b"}}, {f"{T}.metadata": "with provider file"}),
     ({**FILE, f"{T}.objectLock": LOCK}, {f"{T}.objectLock": "snapshots of the volume"}),
     ({**FILE, f"{T}.proxy": "http://proxy"}, {f"{T}.proxy": "with provider file"}),
-    ({**GCS, f"{T}.tags": {"a": "b"}}, {f"{T}.tags": "Google's objects have no tags; use metadata"}),
+    ({**GCS, f"{T}.tags": {"a": "b"}}, {f"{T}.tags": "Cloud Storage has no object tags; use metadata"}),
     ({f"{T}.tags": {"a": "b"}, f"{T}.s3": {"tags": {"a": "b"}}}, {f"{T}.tags": (
 "either tags or its alias s3.tags"
 )}),

@@ -92,7 +92,7 @@ def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -
     """They can overwrite the cluster."""
     bundle = server.server_bundle(asked(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
     advice = bundle.steps[-1].why
-    assert re.search("a Secret of (its|the restore's) own", advice)
+    assert re.search("a separate Secret", advice)
     assert "the run's Secret" not in advice
     assert "secrets/login" not in advice
     assert any("spec.restore.jwtAuthRole" in note for note in bundle.notes)
@@ -103,7 +103,7 @@ def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
     backups = statements(s3_policy.aws_policy(CASES["aws-copy"]))["Backups"]
     assert backups["Action"] == [*WRITES, *PARTS]
     assert backups["Resource"] == "arn:aws:s3:::elsewhere/raft/openbao/prod/*"
-    with pytest.raises(DocumentError, match=r"spec\.backup\.copy: expected it"):
+    with pytest.raises(DocumentError, match=r"spec\.backup\.copy: expected this field"):
         request_of_document(parse_cluster(AWS, strict=True), Purpose.COPY, Accounts("", ""))
 
 
@@ -155,7 +155,7 @@ def test_who_prunes_writes_no_backup() -> None:
         "arn:aws:s3:::backups/openbao/prod/.bao-backup-check-*",
     ]
     assert request.keys
-    assert "Nothing is needed" in server.server_bundle(request).notes[0]
+    assert "No policy is needed" in server.server_bundle(request).notes[0]
 
 
 @pytest.mark.parametrize("purpose", Purpose)
@@ -443,7 +443,7 @@ def test_a_rule_comes_with_a_warning(name: str) -> None:
     """If something expires, a note says that a rule may delete the last good backup."""
     sheet = lifecycle.lifecycle_bundle(CASES[name])
     expires = bool(lifecycle.plan(CASES[name])[0])
-    assert expires == any("may delete the last good backups" in note for note in sheet.notes)
+    assert expires == any("can delete the last good backups" in note for note in sheet.notes)
 
 
 @pytest.mark.parametrize(("seconds", "days"), [(60, 1), (86_400, 1), (86_401, 2), (10**6, 7)])

@@ -118,7 +118,7 @@ def test_all_is_well() -> None:
     assert report.exit_code == 0
     assert site.visible() == site.before
     words = {line.name: line.words for line in report.lines}
-    assert words["list"] == "1 backup there"
+    assert words["list"] == "1 backup found"
     assert words["nextSlot"].startswith("2026-11-22 03:00:00Z, in 59m 53s; then 2026-11-23 03:00:00Z")
     assert words["versioning"].startswith("off")
     site.check()
@@ -179,7 +179,7 @@ def test_a_secret_id_is_used(method: AuthMethod, told: bool) -> None:
     """A secret id may have few uses, and the check takes one, which it reports."""
     report = Checked().report(method=method)
     [line] = [line for line in report.lines if line.name == "login"]
-    assert ("this check took one" in line.words) == told
+    assert ("this check consumed one" in line.words) == told
 
 
 def test_a_token_that_stays() -> None:
@@ -398,8 +398,8 @@ def test_a_store_that_only_says_so(what: str) -> None:
     ("kind", "line", "words"),
     [
         (OverwritingStore, "createOnly", "ignores conditional writes"),
-        (UnconditionalStore, "createOnly", "refuses conditional writes"),
-        (RenamingStore, "describe", "the ETag of an upload changes afterwards"),
+        (UnconditionalStore, "createOnly", "rejects conditional writes"),
+        (RenamingStore, "describe", "the ETag changes after an upload"),
     ],
 )
 def test_a_store_with_limits(kind: type[MemoryStore], line: str, words: str) -> None:
@@ -442,7 +442,9 @@ def test_probes_of_killed_checks_are_removed() -> None:
     site.clock.pass_(60)
     report = site.report()
     assert not_passed(report) == {}
-    assert "2 probes of killed checks removed" in next(x.words for x in report.lines if x.name == "list")
+    assert "removed 2 test objects left by interrupted checks" in next(
+        x.words for x in report.lines if x.name == "list"
+    )
     assert set(site.visible()) == {EARLIER, receipt_key(EARLIER), foreign, young}
 
 
@@ -477,7 +479,7 @@ def test_backups_that_are_gone() -> None:
     site.store.delete(EARLIER)
     (line,) = (line for line in site.report().lines if line.name == "list")
     assert line.state is F
-    assert f"1 backup lost: the receipt is there, the backup is not, as {EARLIER}" in line.words
+    assert f"1 backup lost: the receipt exists but the backup does not, for example {EARLIER}" in line.words
 
 
 @pytest.mark.parametrize(

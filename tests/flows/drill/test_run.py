@@ -199,7 +199,7 @@ def test_a_server_that_always_fails_says_nothing_of_the_backup(call: str) -> Non
         ({"error": DrillInconclusiveError}, "it answers 500"),
         ({"ends_with": ServerTrouble("no space left", of_machine=True)}, "no space left"),
         ({"program": Release(product="OpenBao", version="2.7.2")}, "the server is OpenBao 2.7.2"),
-        ({"program": Release(product="Vault", version="2.0.1")}, "the backup is of OpenBao"),
+        ({"program": Release(product="Vault", version="2.0.1")}, "the backup is from OpenBao"),
     ],
 )
 def test_a_failure_that_may_have_another_cause(more: dict, words: str) -> None:

@@ -86,7 +86,7 @@ def test_role_with_an_old_token(
     authority = {"AWS_CA_BUNDLE": str(by_role.minio.ca_file)}
     ended = site.begin_job(site.job("role") | authority | token(site, issuer, seconds=-60)).wait()
     message = assert_failed(ended, 5, "StorageLoginExpired")
-    assert f"as {role_of(by_role)} with {by_role.minio.url}/: the token has expired" in message
+    assert f"as {role_of(by_role)} via {by_role.minio.url}/: the token has expired" in message
     assert_untouched(by_role)
     assert_backup(by_role, site.begin_job(site.job("role") | authority | token(site, issuer)).wait())
 
@@ -109,7 +109,10 @@ def test_no_identity(full_openbao: RaftCluster, in_bucket: BucketPlace, site: Si
     site.describe("machine", full_openbao, target(in_bucket))
     ended = site.begin_job(site.job("machine")).wait()
     message = assert_failed(ended, 5, "StorageLoginFailed")
-    assert "no credentials were found: none are configured; asked the machine, answer: " in message
+    assert (
+        "no credentials were found: none are configured, and the instance metadata service provided none: "
+        in message
+    )
     assert "roleArn" in message
     assert ended.seconds < 20
     assert_untouched(in_bucket)

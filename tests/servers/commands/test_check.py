@@ -56,7 +56,8 @@ def not_passed(ended: Ended) -> dict[str, str]:
     return {
         name: line["state"]
         for name, line in lines(ended).items()
-        if line["state"] != "Passed" and not line["words"].startswith(("needs ", "the store does not tell"))
+        if line["state"] != "Passed"
+        and not line["words"].startswith(("requires ", "the store does not report"))
     }
 
 
@@ -83,7 +84,7 @@ def test_all_is_right(world: World) -> None:
     assert list(world.place.leftovers()) == []
     assert world.site.backup("checked").code == 0
     again = check(world, retention={"maxCount": 3})
-    assert lines(again)["list"]["words"] == "1 backup there"
+    assert lines(again)["list"]["words"] == "1 backup found"
 
 
 RULE = """<LifecycleConfiguration><Rule><ID>short</ID><Status>Enabled</Status><Filter><Prefix></Prefix>
@@ -100,8 +101,8 @@ def test_a_bucket_with_rules(world: World) -> None:
     assert ended.code == 0
     versions, rule = lines(ended)["versioning"], lines(ended)["lifecycle"]
     assert (versions["state"], rule["state"]) == ("Passed", "Passed")
-    assert "stay as old versions" in versions["words"]
-    assert "the rule short removes objects after 3 days, and backups are to be kept for 7" in rule["words"]
+    assert "remain as old versions" in versions["words"]
+    assert "the rule short removes objects after 3 days, but retention keeps backups for 7" in rule["words"]
     assert versions["remedy"]
     assert rule["remedy"]
 
@@ -146,7 +147,7 @@ def test_the_printed_policies_are_enough(world: World, tmp_path: Path) -> None:
     assert ended.code == 0, ended.out
     expected = {"versioning", "lock", "lifecycle", "uploads", "encryption"}
     assert not_passed(ended) == dict.fromkeys(expected, "NotPermitted")
-    assert "more than a backup needs" not in lines(ended)["snapshot"]["words"]
+    assert "more permissions than a backup needs" not in lines(ended)["snapshot"]["words"]
 
 
 # --- what is wrong -----------------------------------------------------------------------------
@@ -235,7 +236,7 @@ WRONG: Mapping[str, tuple[Callable[[World], dict[str, Any]], set[str], int, str]
     "list": (no_list, {"list"}, 5, "s3:ListBucket"),
     "read": (no_read, {"describe", "read", "list"}, 5, "s3:GetObject"),
     "delete": (no_delete, {"delete"}, 5, "s3:DeleteObject"),
-    "lock": (no_lock, {"lock"}, 5, "take objectLock out"),
+    "lock": (no_lock, {"lock"}, 5, "remove objectLock from"),
 }
 
 

@@ -513,7 +513,7 @@ def test_retention_keeps_a_backup_whose_lock_is_unknown(openbao, site, locking):
     blind = without(least.printed(), "s3:GetObjectRetention")
     first, second = least.as_owner(blind).result, least.back_up().result
     assert "s3:GetObjectRetention" in first["warnings"][0]
-    assert "its lock is unknown, so it is kept" in second["retention"]["failed"][0]
+    assert "is kept because its lock status is unknown" in second["retention"]["failed"][0]
     least.allow(least.printed("prune"))
     assert "is locked until" in site.run("prune", CLUSTER).err
     assert proven(least) == {first["key"], second["key"]}
@@ -564,7 +564,7 @@ def test_a_demand_for_checksums_shows_that_the_bucket_locks(openbao, site, locki
         least = locking_by_default(openbao, site, locking, "demands", front)
         first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
         second = least.back_up().result
-        assert "its lock is unknown, so it is kept" in second["retention"]["failed"][0]
+        assert "is kept because its lock status is unknown" in second["retention"]["failed"][0]
         assert site.run("prune", CLUSTER).code == 5
         assert [site.run(each, CLUSTER, "latest").code for each in ("pin", "unpin")] == [0, 0]
     assert proven(least) == {first["key"], second["key"]}

@@ -109,7 +109,7 @@ def _padding(barrier: Barrier, padding: int) -> Iterator[Record]:
 def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
     member = archive.extractfile(name)
     if member is None:
-        raise ArchiveError("restore a snapshot", f"{name} is no file")
+        raise ArchiveError("restore a snapshot", f"{name} is not a regular file")
     return member
 
 

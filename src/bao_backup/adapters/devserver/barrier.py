@@ -36,7 +36,7 @@ class Barrier:
         nonce = sealed[TERM_SIZE + 1 : HEAD_SIZE]
         text, tag = sealed[HEAD_SIZE:-TAG_SIZE], sealed[-TAG_SIZE:]
         if len(sealed) < HEAD_SIZE + TAG_SIZE or self._digest(nonce + text, TAG_SIZE) != tag:
-            raise BarrierError("another key sealed this, or nothing did")
+            raise BarrierError("the data was sealed with another key, or is not sealed")
         return self._mix(nonce, text)
 
     def _digest(self, content: bytes, size: int) -> bytes:

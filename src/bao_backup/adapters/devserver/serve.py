@@ -46,8 +46,11 @@ def how_to_log_in(server: DevelopmentServer) -> list[str]:
     user, password = next(iter(cluster.logins.users.items()))
     role_id, secret_id = next(iter(cluster.logins.app_roles.items()))
     return [
-        f"development server at {server.address}: not OpenBao, but a part of its API, to try it offline",
-        "  it keeps nothing on disk; put no real secrets into it",
+        (
+            f"development server at {server.address}: not OpenBao, but a subset of its API for trying "
+            "bao-backup offline"
+        ),
+        "  it stores nothing on disk; do not put real secrets in it",
         f"  root token   {cluster.root_token}",
         f"  unseal key   {cluster.unseal_key}",
         f"  userpass     {user} / {password}",

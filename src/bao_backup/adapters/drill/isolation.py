@@ -21,19 +21,21 @@ def prove_isolation(stream: socket.socket) -> None:
     It must be in another network namespace than this process, and the only interface there must be the
     loopback. So it has no route to anywhere, whatever its data tells it to call. Raises NotIsolatedError.
     """
-    doing = "prove that the drill's server is network-isolated"
+    doing = "confirm that the drill server is isolated from the network"
     pid = str(peer_process(stream))
     try:
         same = os.readlink(_PROCESSES / pid / "ns/net") == os.readlink(_PROCESSES / "self/ns/net")
         interfaces = _read_interfaces(_PROCESSES / pid / "net/dev")
     except OSError as error:
-        why = f"its namespace cannot be read: {(error.strerror or 'error').lower()}"
+        why = f"the server's network namespace is unreadable: {(error.strerror or 'error').lower()}"
         raise NotIsolatedError(doing, why) from error
     if same:
-        raise NotIsolatedError(doing, "it shares the network of this process")
+        raise NotIsolatedError(doing, "the server shares the network namespace of this process")
     if interfaces != {"lo"}:
         others = ", ".join(sorted(interfaces - {"lo"})) or "no interface at all"
-        raise NotIsolatedError(doing, f"its network has more than a loopback interface: {others}")
+        raise NotIsolatedError(
+            doing, f"expected only a loopback interface in the server's network, but found {others}"
+        )
 
 
 def peer_process(stream: socket.socket) -> int:

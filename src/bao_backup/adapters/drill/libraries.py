@@ -43,8 +43,8 @@ def _read_loader(program: Path) -> str | None:
     with program.open("rb") as file:
         header = file.read(64)
         if header[:5] not in _LAYOUTS:
-            why = "it is a launcher, and the program behind it was not found"
-            hint = "name the program itself with --server-binary"
+            why = "the file is a wrapper, and the binary that it starts was not found"
+            hint = "set --server-binary to the binary itself"
             raise DrillServerMissingError(f"isolate {program}", why, hint=hint)
         table, entry = _LAYOUTS[header[:5]]
         start, size, count = struct.unpack_from(table, header)
@@ -70,5 +70,5 @@ def _list_libraries(loader: str, program: Executable) -> str:
             env={"LD_LIBRARY_PATH": program.library_path},
         ).stdout
     except subprocess.SubprocessError as error:
-        why = str(getattr(error, "stderr", None) or "the loader does not list them")
+        why = str(getattr(error, "stderr", None) or "the dynamic loader did not list them")
         raise DrillServerMissingError(f"find the shared libraries of {program.path}", why) from error

@@ -37,14 +37,14 @@ def find_program(named: Path | None, backup: Release) -> ServerProgram:
             return program
         unfit.append(f"{program.path} ({program})")
         if program.is_other_product(backup):
-            hint = f"install {backup.product}; to check a migration, name the other one with --server-binary"
-    why = f"the backup is of {backup}; server programs: {', '.join(unfit) or 'none on the PATH'}"
+            hint = f"install {backup.product}; to test a migration, set --server-binary to the other product"
+    why = f"the backup is from {backup}; server binaries found: {', '.join(unfit) or 'none on the PATH'}"
     raise DrillServerMissingError("find a server for the drill", why, hint=hint)
 
 
 def read_program(path: Path) -> ServerProgram:
     """Ask a program for its version. Raises DrillServerMissingError if it is no server."""
-    doing = f"ask {path} for its version"
+    doing = f"get the version of {path}"
     try:
         done = subprocess.run(  # noqa: S603 - no shell
             [path.absolute(), "version"],
@@ -57,10 +57,10 @@ def read_program(path: Path) -> ServerProgram:
             env=launcher_environment(),
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        why = (getattr(error, "strerror", "") or "no answer").lower()
+        why = (getattr(error, "strerror", "") or "timed out").lower()
         raise DrillServerMissingError(doing, why) from error
     found = _VERSION.search(done.stdout)
     if not found:
         said = done.stderr.strip().rpartition("\n")[2][:200] if done.returncode else ""
-        raise DrillServerMissingError(doing, said or "it is not OpenBao and not Vault")
+        raise DrillServerMissingError(doing, said or "the program is neither OpenBao nor Vault")
     return ServerProgram(path=str(path.absolute()), product=found[1], version=found[2])

@@ -39,7 +39,7 @@ _FIT_FOR_CLIENTS = re.compile(r"[-\w./]{1,107}", re.ASCII)
 
 def try_isolation() -> None:
     """Make the calls that isolate a drill's server, without a server. Raises NotIsolatedError."""
-    doing = "isolate a drill's server"
+    doing = "isolate the drill server"
     _require_unshare(doing)
     command = (*keeper.UNSHARE, sys.executable, "-I", confined.__file__)
     try:
@@ -47,9 +47,9 @@ def try_isolation() -> None:
             command, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TRIAL_SECONDS, check=False
         )
     except subprocess.TimeoutExpired as error:
-        raise NotIsolatedError(doing, f"unshare did not end within {_TRIAL_SECONDS} s") from error
+        raise NotIsolatedError(doing, f"unshare did not finish within {_TRIAL_SECONDS} s") from error
     except OSError as error:
-        raise NotIsolatedError(doing, f"unshare cannot be started: {error.strerror}") from error
+        raise NotIsolatedError(doing, f"unshare failed to start: {error.strerror}") from error
     if done.returncode:
         said = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise NotIsolatedError(doing, said or f"a system call was refused (exit code {done.returncode})")
@@ -57,8 +57,8 @@ def try_isolation() -> None:
 
 def _require_unshare(doing: str) -> None:
     if shutil.which("unshare") is None:
-        hint = "install util-linux, which has the command unshare; drills run on Linux"
-        raise NotIsolatedError(doing, "there is no command unshare", hint=hint)
+        hint = "install util-linux, which provides unshare; drills require Linux"
+        raise NotIsolatedError(doing, "the unshare command was not found", hint=hint)
 
 
 class NamespacedServer:
@@ -122,7 +122,7 @@ class NamespacedServer:
         return file
 
     def start(self) -> None:
-        doing = f"start {self.program.path} in a network of its own"
+        doing = f"start {self.program.path} in an isolated network"
         assert self._keeper.stdin is not None  # noqa: S101 - both are pipes
         assert self._keeper.stdout is not None  # noqa: S101
         self._watch = None
@@ -130,7 +130,7 @@ class NamespacedServer:
             os.write(self._keeper.stdin.fileno(), b"start\n")
         answer = self._keeper.stdout.readline().split()
         if not answer:
-            raise DrillInconclusiveError(doing, "the process that supervises the server has ended")
+            raise DrillInconclusiveError(doing, "the server's supervisor process has exited")
         self._watch = ServerWatch(int(answer[0]), self.folder / keeper.LOG, int(answer[1]))
         with self._connect(doing) as stream:
             prove_isolation(stream)
@@ -144,7 +144,7 @@ class NamespacedServer:
         try:
             return self._watch.trouble(failed=failed) if self._watch else None
         except FileNotFoundError:
-            return ServerTrouble(f"its folder {self.folder} was deleted", of_machine=True)
+            return ServerTrouble(f"the server's folder {self.folder} was deleted", of_machine=True)
 
     def free_bytes(self) -> int:
         return shutil.disk_usage(self.folder.parent).free
@@ -174,10 +174,12 @@ class NamespacedServer:
                 if trouble := self.trouble(failed=False):
                     last = self.read_log().rstrip().rpartition("\n")[2]
                     if last.startswith("unshare"):
-                        raise NotIsolatedError(doing, f"this system does not allow it ({last})") from error
+                        raise NotIsolatedError(
+                            doing, f"this system does not allow the isolation ({last})"
+                        ) from error
                     raise DrillInconclusiveError(doing, trouble.why) from error
                 if time.monotonic() > until:
-                    why = f"it does not listen after {_START_SECONDS:g} s"
+                    why = f"the server is not listening after {_START_SECONDS:g} s"
                     raise DrillInconclusiveError(doing, why) from error
                 time.sleep(0.05)
             else:

@@ -36,15 +36,17 @@ class ServerWatch:
         status = _exit_status(self.pid)
         self._read_on()
         if self._limit and (failed or self._gave_up or status is not None):
-            return ServerTrouble(f"this machine is at a limit: {self._limit}", of_machine=True)
+            return ServerTrouble(
+                f"this machine hit a resource limit or an I/O error: {self._limit}", of_machine=True
+            )
         if status is None:
             return ServerTrouble(self._gave_up, of_machine=False) if self._gave_up else None
         if os.WIFSIGNALED(status):
             name = signal.strsignal(os.WTERMSIG(status)) or "unknown"
-            why = f"a signal ended it ({name.lower()}); the machine may be out of memory"
+            why = f"the server was killed by a signal ({name.lower()}); the machine may be out of memory"
             return ServerTrouble(why, of_machine=True)
         # After SIGTERM a server ends in order, with the code 0.
-        why = f"it ended: {self._crash or self._last or 'without a message'}"
+        why = f"the server exited: {self._crash or self._last or 'no message'}"
         return ServerTrouble(why, of_machine=status == 0)
 
     def _read_on(self) -> None:

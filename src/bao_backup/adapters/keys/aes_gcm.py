@@ -12,7 +12,7 @@ def load_aes_gcm() -> AesGcm:
         from cryptography.exceptions import InvalidTag  # noqa: PLC0415
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415
     except ImportError:
-        why = "the library cryptography is not installed"
-        hint = "install bao-backup again, with its dependencies"
+        why = "the cryptography library is not installed"
+        hint = "reinstall bao-backup with its dependencies"
         raise ExtraMissingError("open a backup with its keys", why, hint=hint) from None
     return AesGcm(cipher=AESGCM, refusal=InvalidTag)

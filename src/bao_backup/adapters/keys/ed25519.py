@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 _KEY_ID_DIGITS = 16
 _PEM = "-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n"
-_EXPECTED_PRIVATE = "expected an Ed25519 private key in PEM, as bao-backup key generate writes it"
-_EXPECTED_PUBLIC = "expected an Ed25519 public key in PEM, as bao-backup key generate writes it"
+_EXPECTED_PRIVATE = "expected an Ed25519 private key in PEM format, as written by bao-backup key generate"
+_EXPECTED_PUBLIC = "expected an Ed25519 public key in PEM format, as written by bao-backup key generate"
 
 
 class KeyPair(NamedTuple):

@@ -14,11 +14,11 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.ports.identity import Identity
 from bao_backup.user_input import read_text
 
-_FORMS = "give a file of age-keygen, or a private SSH key of the type ed25519 or rsa"
+_FORMS = "use a key file from age-keygen, or an ed25519 or RSA SSH private key"
 _USE_AGE = "use download --unverified, and decrypt that file with age itself: age --decrypt --identity FILE"
-_UNLOCK_AGE = "let age decrypt it into a pipe: --identity <(age --decrypt FILE)"
+_UNLOCK_AGE = "decrypt the key file into a pipe with age: --identity <(age --decrypt FILE)"
 _UNLOCK_SSH = f"remove the passphrase from a copy with ssh-keygen -p -N '' -f COPY; or {_USE_AGE}"
-_FROM_PUTTY = "convert it: puttygen FILE -O private-openssh -o NEW"
+_FROM_PUTTY = "convert the key: puttygen FILE -O private-openssh -o NEW"
 #: A block of PEM, also one that is cut off, or else a line that is no comment.
 _ENTRY = re.compile(
     r"^-----BEGIN (?P<label>[A-Z0-9 ]+)-----(?s:(?P<body>.*?))(?:-----END (?P=label)-----|(?=-----BEGIN )|\Z)"
@@ -44,7 +44,7 @@ def read_identities(paths: Sequence[Path]) -> tuple[Identity, ...]:
     """
     identities = []
     for number, path in enumerate(paths, 1):
-        which = f"identity {number} of {len(paths)}," if len(paths) > 1 else "the identity"
+        which = f"identity {number} of {len(paths)} from" if len(paths) > 1 else "the identity"
         for file in _files_of(path):
             text = read_text(file, f"read {which} {file}", hint="check --identity, or the Secret")
             identities.append(_parse(str(file), text))
@@ -59,7 +59,7 @@ def _files_of(path: Path) -> list[Path]:
         return [path]
     files = [file for file in sorted(path.glob("[!.]*")) if file.is_file()]
     if not files:
-        raise IdentityError(f"read the identity {path}", "it holds no private key", hint=_FORMS)
+        raise IdentityError(f"read the identity {path}", "no private key was found", hint=_FORMS)
     return files
 
 
@@ -73,7 +73,7 @@ def _parse(name: str, text: str) -> Identity:
         else:
             keys.append(entry)
     if not keys and not unusable:
-        unusable.append(("it holds no private key", _FORMS))
+        unusable.append(("no private key was found", _FORMS))
     unusable.sort(key=lambda problem: problem[1] == _FORMS)  # real keys first
     problems = tuple(problem for problem, _ in unusable[:_MAX_PROBLEMS])
     return Identity(name, tuple(keys), problems, unusable[0][1] if unusable else "")
@@ -82,10 +82,10 @@ def _parse(name: str, text: str) -> Identity:
 def _entries(text: str) -> Iterator[tuple[str, object]]:
     """Yield the place of each entry, and its key or an `_Unusable`."""
     if text.lstrip().startswith("age-encryption.org/"):
-        yield "it", _parse_pem("AGE ENCRYPTED FILE", "")
+        yield "the file", _parse_pem("AGE ENCRYPTED FILE", "")
         return
     if text.lstrip().startswith("PuTTY-User-Key-File-"):
-        yield "it", _Unusable("a key of PuTTY, which is not supported", _FROM_PUTTY)
+        yield "the file", _Unusable("a PuTTY key, which is not supported", _FROM_PUTTY)
         return
     line, position = 1, 0
     for entry in _ENTRY.finditer(text):
@@ -96,7 +96,7 @@ def _entries(text: str) -> Iterator[tuple[str, object]]:
 
 def _parse_line(line: str) -> object:
     if line.startswith("AGE-PLUGIN-"):
-        return _Unusable("a key for a plugin of age, which is not supported", _USE_AGE)
+        return _Unusable("a key for an age plugin, which is not supported", _USE_AGE)
     if line.startswith("AGE-SECRET-KEY-PQ-"):
         return _Unusable("a post-quantum key, which is not supported", _USE_AGE)
     if line.startswith(("age1", "ssh-", "---- BEGIN SSH2 PUBLIC")):
@@ -105,15 +105,17 @@ def _parse_line(line: str) -> object:
         return pyrage.x25519.Identity.from_str(line)
     except pyrage.IdentityError:
         if line.startswith("AGE-SECRET-KEY-1"):
-            return _Unusable("no private key: it is cut off, or has a wrong character", "copy it again")
-        return _Unusable("no private key")
+            return _Unusable(
+                "not a valid private key: it is truncated or contains a wrong character", "copy the key again"
+            )
+        return _Unusable("not a private key")
 
 
 def _parse_pem(label: str, body: str) -> object:
     if label == "AGE ENCRYPTED FILE":
-        return _Unusable("encrypted itself, and a key with a passphrase is not supported", _UNLOCK_AGE)
+        return _Unusable("encrypted with a passphrase, which is not supported", _UNLOCK_AGE)
     if not label.endswith("PRIVATE KEY"):
-        return _Unusable("a public key" if label.endswith("PUBLIC KEY") else "no private key")
+        return _Unusable("a public key" if label.endswith("PUBLIC KEY") else "not a private key")
     # Some CI systems turn the line ends of a variable into spaces, or into the two characters \n.
     lines = body.strip().splitlines() if "Proc-Type:" in body else body.replace("\\n", " ").split()
     pem = "\n".join([f"-----BEGIN {label}-----", *lines, f"-----END {label}-----", ""])
@@ -123,7 +125,7 @@ def _parse_pem(label: str, body: str) -> object:
 def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
     """The key in OpenSSH's format, PKCS #1 or PKCS #8. age reads all three, and the library does not."""
     locked = _Unusable("an SSH key with a passphrase, which is not supported", _UNLOCK_SSH)
-    unusable = _Unusable("no SSH key that age can use: it is incomplete, or of another type")
+    unusable = _Unusable("not an SSH key that age can use: it is incomplete or of an unsupported type")
     if not is_openssh:
         from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - most keys are not in PEM
         from cryptography.hazmat.primitives import serialization  # noqa: PLC0415

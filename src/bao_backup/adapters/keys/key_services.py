@@ -56,13 +56,15 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
             code = str(error.response.get("Error", {}).get("Code", ""))
             if code in _WRONG_KEY:
                 return None
-            raise KeyServiceError(doing, f"it answers {code}") from None
+            raise KeyServiceError(doing, f"AWS KMS returned {code}") from None
         except errors.NoRegionError:
             raise KeyServiceError(
-                doing, "its region is unknown", hint="set AWS_REGION, or give its ARN"
+                doing, "the key's region is unknown", hint="set AWS_REGION, or specify the key by its ARN"
             ) from None
         except (errors.BotoCoreError, OSError) as error:  # the text of OSError has a variable's value
-            raise KeyServiceError(doing, f"it cannot be asked ({type(error).__name__})") from None
+            raise KeyServiceError(
+                doing, f"the request to the key service failed ({type(error).__name__})"
+            ) from None
         return key
 
     return unwrap
@@ -87,10 +89,10 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
             if _google_status(error.response) != "FAILED_PRECONDITION":
                 return None
             why = "the key version is disabled, destroyed or unavailable (FAILED_PRECONDITION)"
-            hint = "find it with gcloud kms keys versions list, and enable or restore it"
+            hint = "find the version with gcloud kms keys versions list, and enable or restore it"
             raise KeyServiceError(doing, why, hint=hint) from None
         except (errors.GoogleAPIError, auth.GoogleAuthError, OSError) as error:
-            raise KeyServiceError(doing, f"it does not decrypt ({type(error).__name__})") from None
+            raise KeyServiceError(doing, f"the decrypt request failed ({type(error).__name__})") from None
         return key
 
     return unwrap
@@ -109,11 +111,11 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
     doing = "open the backup's seal with Azure Key Vault"
     named = _AZURE_KEY.fullmatch(key_id)
     if named is None:
-        hint = "write it as https://VAULT.vault.azure.net/keys/KEY"
-        raise ConfigurationError(doing, "--kms is not the URL of a key", hint=hint)
+        hint = "use the form https://VAULT.vault.azure.net/keys/KEY"
+        raise ConfigurationError(doing, "--kms is not a key URL", hint=hint)
     if endpoint:
-        why = "--kms-endpoint is not for Azure: the URL of the key has the address"
-        raise ConfigurationError(doing, why, hint="leave --kms-endpoint out")
+        why = "--kms-endpoint does not apply to Azure: the key URL contains the address"
+        raise ConfigurationError(doing, why, hint="remove --kms-endpoint")
     crypto, identity = _load("azure.keyvault.keys.crypto", "azure"), _load("azure.identity", "azure")
     errors = _load("azure.core.exceptions", "azure")
     # Without a handler its warnings would go to standard error, beside the one line that says what failed.
@@ -133,13 +135,17 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
             ):
                 key: bytes = client.unwrap_key("RSA-OAEP-256", _decode_azure_key(blob.wrapped_key)).key
         except errors.ClientAuthenticationError:
-            raise KeyServiceError(doing, "it accepts no credentials of the environment") from None
+            raise KeyServiceError(
+                doing, "Azure rejected the credentials from the environment, or none were found"
+            ) from None
         except errors.HttpResponseError as error:
             if error.status_code in _AZURE_WRONG_KEY:
                 return None
-            raise KeyServiceError(doing, f"it answers {error.status_code}") from None
+            raise KeyServiceError(doing, f"Azure Key Vault returned {error.status_code}") from None
         except (errors.AzureError, OSError, ValueError) as error:
-            raise KeyServiceError(doing, f"it cannot be asked ({type(error).__name__})") from None
+            raise KeyServiceError(
+                doing, f"the request to the key service failed ({type(error).__name__})"
+            ) from None
         return key
 
     return unwrap
@@ -162,7 +168,7 @@ def _load(module: str, extra: str) -> ModuleType:
     try:
         return importlib.import_module(module)
     except ImportError:
-        hint = f"install the extra, as pip install '/path/to/bao-backup[{extra}]'"
+        hint = f"install the extra: pip install '/path/to/bao-backup[{extra}]'"
         why = f"the library {module} is not installed"
         raise ExtraMissingError("open the backup's seal", why, hint=hint) from None
 

@@ -33,8 +33,8 @@ PROBE_SIZE = 1 << 16
 #: How long to wait for another process that writes.
 BUSY_SECONDS = 10.0
 _MOVE_AWAY = (
-    "move the file away (leave the folder runs) and start the manager again: backups stay, and the status "
-    "is built again"
+    "move the file aside (keep the runs folder) and start the manager again: the backups are not affected, "
+    "and the status is rebuilt"
 )
 
 
@@ -95,9 +95,9 @@ class Database:
 
     def put_back(self) -> None:
         """Write the deleted file again from the open one, and go on with it. Raises ConfigurationError."""
-        doing = f"put {self.file} back"
+        doing = f"recreate {self.file}"
         if self._find_inodes()[0] not in {0, self._inodes[0]}:
-            raise ConfigurationError(doing, "another file is in its place")
+            raise ConfigurationError(doing, "another file has replaced it")
         try:
             _copy(self._connection, self.file)
             self._connection.close()
@@ -152,8 +152,8 @@ class Database:
         elif self.rows(IS_INCOMPLETE):
             raise ConfigurationError(
                 f"write the manager's state {self.file}",
-                "its manager is too old for this command",
-                hint="start serve of this version, which migrates the state",
+                "the state was written by an older manager, and this command needs a newer schema",
+                hint="start serve from this version, which migrates the state",
             )
 
     def _migration(self) -> list[str]:
@@ -165,9 +165,11 @@ class Database:
         if version > SCHEMA_VERSION:
             raise ConfigurationError(
                 f"open the manager's state {self.file}",
-                f"its schema is version {version}, this bao-backup knows up to {SCHEMA_VERSION}",
-                hint="use the bao-backup that wrote it, or a newer one; to go back, stop the manager and put "
-                f"the copy {self.file.name}.v{SCHEMA_VERSION} in its place",
+                f"the schema version is {version}, but this bao-backup supports only up to {SCHEMA_VERSION}",
+                hint=(
+                    "use the version of bao-backup that wrote the file, or a newer one; to downgrade, stop "
+                    f"the manager and replace the file with its copy {self.file.name}.v{SCHEMA_VERSION}"
+                ),
             )
         return version
 
@@ -269,7 +271,7 @@ def _copy_before_migration(file: Path, copy: Path) -> None:
             _copy(source, copy)
     except (OSError, sqlite3.Error) as error:
         raise ConfigurationError(
-            f"copy the manager's state to {copy} before it is migrated",
+            f"copy the manager's state to {copy} before migrating it",
             _why(error),
             hint="check the folder's permissions and free space, and start again; nothing was migrated",
         ) from error
@@ -322,6 +324,6 @@ def _hint(error: sqlite3.Error) -> str:
         case sqlite3.SQLITE_CORRUPT | sqlite3.SQLITE_NOTADB:
             return f"the file is damaged: {_MOVE_AWAY}"
         case sqlite3.SQLITE_FULL:
-            return "free some space on its disk: no backup starts before"
+            return "free up disk space: no backup can start until then"
         case _:
-            return "check its disk and the folder's permissions"
+            return "check the disk and the folder's permissions"

@@ -89,7 +89,7 @@ class ClusterDocuments:
                 return document.identity, ClusterEntry(namespace, name, document, content)
             problems = ()
         if not alone:
-            expected = f"expected one document of {namespace}/{name}, and there are more"
+            expected = f"expected one document named {namespace}/{name}, but found several"
             problems = (Problem("metadata.name", expected),)
         for uid, last in before.items():
             if (last.namespace, last.name) == (namespace, name):

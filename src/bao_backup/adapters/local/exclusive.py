@@ -15,17 +15,19 @@ def hold(folder: Path) -> int:
 
     Raises AnotherManagerError, and ConfigurationError when the folder cannot be used.
     """
-    doing = f"hold the state directory {folder}"
+    doing = f"lock the state directory {folder}"
     try:
         descriptor = open_file(folder / "manager.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, parents=True)
     except OSError as error:
         why = why_of(error, folder / "manager.lock")
-        hint = "make it a folder that this user may write to, or choose another with --state"
+        hint = (
+            "make sure that the path is a folder that this user can write to, or choose another with --state"
+        )
         raise ConfigurationError(doing, why, hint=hint) from error
     if wait_for_lock(descriptor):
         return descriptor
     os.close(descriptor)
-    raise AnotherManagerError(doing, "another manager runs with it")
+    raise AnotherManagerError(doing, "another manager is already using the directory")
 
 
 def hold_again(folder: Path, descriptor: int) -> None:
@@ -52,8 +54,8 @@ def manager_runs(folder: Path) -> bool:
         return False
     except OSError as error:
         why = why_of(error, folder / "manager.lock")
-        hint = "run it as the manager's user"
-        raise ConfigurationError(f"look at the state directory {folder}", why, hint=hint) from error
+        hint = "run this command as the manager's user"
+        raise ConfigurationError(f"read the state directory {folder}", why, hint=hint) from error
     try:
         return is_locked(descriptor)
     finally:

@@ -109,7 +109,7 @@ class Executors:
     def _no_result(self, row: RunRow, folder: RunFolder) -> Result:
         """The result of a run whose process ended without one."""
         output = folder.last_output()
-        how = self._processes.describe_end(folder) + (f"; its last output: {output}" if output else "")
+        how = self._processes.describe_end(folder) + (f"; last output: {output}" if output else "")
         return Result(
             outcome=Outcome.FAILED,
             reason="NoResult",

@@ -85,10 +85,10 @@ class Processes:
         child = self._children.get(folder.path)
         code = child.poll() if child is not None else None
         if code is None:
-            return "its process is gone"
+            return "the process no longer exists"
         if code < 0:
-            return f"its process was ended by {signal.Signals(-code).name}"
-        return f"its process exited with {code}"
+            return f"the process was killed by {signal.Signals(-code).name}"
+        return f"the process exited with {code}"
 
     def close(self) -> None:
         """Let the processes continue without this one."""

@@ -72,7 +72,7 @@ class TriggerRequests:
                 left.remove()
         folder = RunFolder(self._gates / number)
         if (claim := folder.claim()) is None:
-            raise InternalError(f"claim {folder.path}", "another process holds it")
+            raise InternalError(f"lock {folder.path}", "another process holds the lock")
         gate.callback(os.close, claim)
         gate.callback(folder.remove)
 

@@ -99,7 +99,7 @@ class RestoreLocks:
         if claim is None:
             return ""
         pid = claim.claimed_by()
-        return f"the process {pid}" if pid else "another process"
+        return f"process {pid}" if pid else "another process"
 
     @contextmanager
     def hold(self, now: datetime) -> Iterator[None]:
@@ -141,7 +141,9 @@ class RestoreLocks:
                         event = EventRow(time, RUN_WARNING, text, not text.startswith(NOT_CHECKED))
                         Events(database).add(uid, event)
         except BaoBackupError as error:
-            return (f"the manager does not know of this restore's warnings: {error}",) * bool(result.warnings)
+            return (f"the manager was not notified of this restore's warnings: {error}",) * bool(
+                result.warnings
+            )
         return ()
 
     # --- a single lock --------------------------------------------------------------------------
@@ -166,23 +168,23 @@ class RestoreLocks:
             self._check(row)
             if clusters.save_lock(uid, row.version, lock):
                 return
-        raise self._blocked("the manager changes its database continuously", "try again")
+        raise self._blocked("the manager keeps modifying its database", "try again")
 
     def _check(self, row: ClusterRow) -> None:
         """Check the row. No other restore has the claim, so a restore's lock in the row is abandoned."""
         under_way = self._run_under_way(row.uid)
         if under_way:
-            hint = "wait for its end, which bao-backup status shows, and restore again"
-            raise self._blocked(f"the run {under_way} of {row.namespace}/{row.name} is under way", hint)
+            hint = "wait for the run to finish (bao-backup status shows its progress), then restore again"
+            raise self._blocked(f"the run {under_way} of {row.namespace}/{row.name} is in progress", hint)
         lock = row.lock
         if lock is not None and lock.holder == LOCK_HOLDER and manager_runs(self._state):
-            hint = "wait for its end, which bao-backup status shows, and restore again"
-            raise self._blocked(f"the manager is about to begin or to end the run {lock.message}", hint)
+            hint = "wait for the run to finish (bao-backup status shows its progress), then restore again"
+            raise self._blocked(f"the manager is starting or finishing the run {lock.message}", hint)
         document = _document(row)
         foreign = document.status.operation_lock if document is not None else None
         if foreign is not None and foreign.holder != LOCK_HOLDER:
             why = f"{foreign.holder} holds the operation lock of {row.namespace}/{row.name}"
-            raise self._blocked(f"{why} for {foreign.operation}", "wait until it releases the lock")
+            raise self._blocked(f"{why} for {foreign.operation}", "wait until the lock is released")
 
     def _run_under_way(self, uid: str) -> str:
         """The name of a backup that is under way; empty when none is."""
@@ -193,8 +195,10 @@ class RestoreLocks:
 
     def _already_restored(self, uid: str) -> ConfigurationError:
         pid = restore_claim(self._state, uid).claimed_by()
-        who = f", by the process {pid}" if pid else ""
-        return self._blocked(f"another restore into it is under way{who}", "wait for its end")
+        who = f" (process {pid})" if pid else ""
+        return self._blocked(
+            f"another restore into this cluster is in progress{who}", "wait for that restore to finish"
+        )
 
     def _blocked(self, why: str, hint: str) -> ConfigurationError:
         return ConfigurationError(self._doing, why, hint=hint)
@@ -207,7 +211,7 @@ class RestoreLocks:
             return file.is_file()
         except OSError as error:
             why = (error.strerror or "failed").lower()
-            hint = "run it as the manager's user, or name another folder with --state"
+            hint = "run this command as the manager's user, or choose another folder with --state"
             raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
 
     def _rows(self, clusters: Clusters) -> list[ClusterRow]:

@@ -55,7 +55,7 @@ class RunFolder:
             descriptor = open_file(self._claim_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, parents=True)
         except OSError as error:
             why = why_of(error, self._claim_file)
-            raise InternalError(f"make the run folder {self.path}", why) from error
+            raise InternalError(f"create the run folder {self.path}", why) from error
         if wait_for_lock(descriptor):
             os.ftruncate(descriptor, 0)  # the process that had it before has ended
             return descriptor
@@ -71,8 +71,11 @@ class RunFolder:
         except OSError as error:
             if error.errno not in {errno.EACCES, errno.ELOOP}:
                 raise
-            why, hint = why_of(error, self._claim_file), "check the state directory's files and owners"
-            raise ConfigurationError(f"look at the run folder {self.path}", why, hint=hint) from error
+            why, hint = (
+                why_of(error, self._claim_file),
+                "check the files in the state directory and their owners",
+            )
+            raise ConfigurationError(f"read the run folder {self.path}", why, hint=hint) from error
         try:
             return is_locked(descriptor)
         finally:

@@ -171,7 +171,7 @@ class LocalRuntime:
     async def probe_health(self, uid: str) -> Health:
         document = self._entry(self._row(uid)).document
         if document is None:
-            raise InternalError(f"probe the health of {uid}", "it has no valid document")
+            raise InternalError(f"probe the health of {uid}", "the cluster has no valid document")
         return await asyncio.to_thread(self._health, document)
 
     async def save(self, uid: str, version: str, status: BackupStatus, lock: OperationLock | None) -> bool:
@@ -190,7 +190,7 @@ class LocalRuntime:
     async def start(self, uid: str, run: StartRun) -> None:
         document = self._entry(self._row(uid)).document
         if document is None or document.spec.backup is None:
-            raise InternalError(f"start {run.name}", "its cluster has no valid document")
+            raise InternalError(f"start {run.name}", "the cluster has no valid document")
         limit = document.spec.backup.active_deadline_seconds
         self.executors.start(
             uid, run.name, limit, self._environment(document_for(None, document, run.target), run)
@@ -199,7 +199,7 @@ class LocalRuntime:
     async def start_task(self, uid: str, run: StartTask) -> None:
         document = self._entry(self._row(uid)).document
         if document is None or document.spec.backup is None:
-            raise InternalError(f"start {run.name}", "its cluster has no valid document")
+            raise InternalError(f"start {run.name}", "the cluster has no valid document")
         as_run = StartRun(
             name=run.name,
             key="",
@@ -325,13 +325,13 @@ class LocalRuntime:
     def _row(self, uid: str) -> ClusterRow:
         row = self.clusters.get(uid)
         if row is None:
-            raise InternalError(f"read the status of {uid}", "it was never written")
+            raise InternalError(f"read the status of {uid}", "no status has been written")
         return row
 
 
 _REMOVED = RecordEvent(
     reason="DocumentRemoved",
-    message="its document was removed: no slot counts until it is back",
+    message="the document was removed: no backups are scheduled until it is back",
     warning=True,
 )
 

@@ -23,8 +23,8 @@ _ENDINGS = {Kind.START: "/start", Kind.SUCCESS: "", Kind.FAILURE: "/fail", Kind.
 _ENDING = re.compile(rf"(/(?:{CHECK_ID}))/(?:start|fail|log|\d+)/*$", re.IGNORECASE)
 #: Healthchecks ignores a ping with the status 200 and one of these bodies.
 _IGNORED = {
-    b"OK (not found)": "it has no such check: the check was deleted, or the URL is mistyped",
-    b"OK (rate limited)": "it ignored the ping, because the check gets too many",
+    b"OK (not found)": "the check was not found: it was deleted, or the URL is mistyped",
+    b"OK (rate limited)": "the ping was ignored because the check is rate limited",
 }
 _LARGEST_ANSWER = 1 << 20
 
@@ -84,8 +84,10 @@ def _key_of(name: str, fragment: str) -> bytes:
     except ValueError:
         key = b""
     if fragment and (len(key) < _SHORTEST_KEY or not fragment.startswith(_KEY_PREFIX)):
-        why = f"expected {_KEY_PREFIX} and a key of at least {_SHORTEST_KEY} bytes in base64 after the #"
-        raise ConfigurationError(f"read the receiver {name}", why, hint="openssl rand -base64 32 makes a key")
+        why = f"expected {_KEY_PREFIX} and a base64 key of at least {_SHORTEST_KEY} bytes after the #"
+        raise ConfigurationError(
+            f"read the receiver {name}", why, hint="generate a key with openssl rand -base64 32"
+        )
     return key
 
 
@@ -113,13 +115,13 @@ class _Endpoint:
             answer = Client().request(method, url, headers, body, timeout=self._seconds, limit=limit)
         except NoAnswerError as error:
             untrusted = isinstance(error.cause, ssl.SSLCertVerificationError)
-            why = f"{error} (SSL_CERT_FILE names other CAs)" if untrusted else str(error)
+            why = f"{error} (set SSL_CERT_FILE to trust another CA)" if untrusted else str(error)
         except ConfigurationError as error:
             why = f"cannot {error}"
         else:
             if 200 <= answer.status < 300:
                 return answer.body
-            why = f"it answered {answer.status}"
+            why = f"the receiver returned {answer.status}"
         raise NotificationError(f"notify {self._name}", why)
 
 
@@ -131,9 +133,7 @@ def _split(receiver: Receiver) -> SplitResult:
         valid = False
     doing = f"read the receiver {receiver.name}"
     if not valid:
-        raise ConfigurationError(doing, "expected a URL as https://HOST/PATH", hint="correct it")
+        raise ConfigurationError(doing, "expected a URL such as https://HOST/PATH", hint="correct the URL")
     if parts.password and is_exposed(receiver.url):
-        raise ConfigurationError(
-            doing, "its password would cross the network in plain HTTP", hint="use https"
-        )
+        raise ConfigurationError(doing, "the password would be sent over plain HTTP", hint="use https")
     return parts

@@ -64,12 +64,15 @@ def open_notifier(
     """
     doing = f"read the receiver {receiver.name}"
     if not (_URL.fullmatch(receiver.url) and receiver.url.isprintable()):
-        why, hint = "expected one URL without spaces", "write NAME=URL; name a file with --notify-file"
+        why, hint = (
+            "expected one URL without spaces",
+            "use the form NAME=URL; to read receivers from a file, use --notify-file",
+        )
         raise ConfigurationError(doing, why, hint=hint)
     url, wanted, summary = receiver.url.partition("#summary=")
     if wanted and summary not in PERIODS:
         raise ConfigurationError(
-            doing, "expected #summary=daily or #summary=weekly at its end", hint="correct it"
+            doing, "expected #summary=daily or #summary=weekly at the end of the URL", hint="correct the URL"
         )
     receiver = Receiver(receiver.name, url)
     limited = _Limited(receiver.name, seconds).call
@@ -86,7 +89,10 @@ def open_notifier(
         )
         send = partial(limited, sender(receiver, seconds).send)
     if summary and (watches or (service and service.has_keys)):
-        why, hint = "a ping or a paging service takes no summary", "ask for it at a chat, mail or webhook"
+        why, hint = (
+            "ping and paging services do not support summaries",
+            "request the summary on a chat, mail or webhook receiver",
+        )
         raise ConfigurationError(doing, why, hint=hint)
     return _Opened(Role(kind, watches, summary), send, page)
 
@@ -106,7 +112,7 @@ def _service_of(receiver: Receiver, seconds: float) -> AppriseService | None:
 def send_test(notifier: Notifier) -> str:
     """Send a trial message. Returns why none can be sent, or nothing. Raises NotificationError."""
     if notifier.role.kind == _KUMA:
-        return "it takes no trial: any push would change the monitor's state"
+        return "no test message was sent: any push would change the monitor's state"
     source = f"bao-backup on {socket.gethostname()}"
     notifier.send(Message(id=f"msg_{uuid4().hex}", kind=Kind.TEST, time=datetime.now(UTC), source=source))
     return ""
@@ -151,7 +157,9 @@ class Receivers:
         for name, count in Counter(each.name for each in receivers).items():
             if count > 1:
                 why = f"{count} receivers have this name"
-                problems[name] = ConfigurationError(f"read the receiver {name}", why, hint="rename one")
+                problems[name] = ConfigurationError(
+                    f"read the receiver {name}", why, hint="give each receiver a unique name"
+                )
         return {each.name: opened for each, opened in self._opened.items()} | problems
 
     def _open(self, receiver: Receiver) -> Notifier | BaoBackupError:
@@ -184,7 +192,7 @@ class Receivers:
             raise unreadable(path, doing, error, hint=hint) from None
         if optional or parse_receivers(lines):
             return lines
-        raise ConfigurationError(doing, "there is none", hint=hint)
+        raise ConfigurationError(doing, "no receivers were found", hint=hint)
 
 
 @dataclass
@@ -222,6 +230,6 @@ class _Limited:
             thread = threading.Thread(target=attempt, name="notify", daemon=True)
             thread.start()
             thread.join(self._seconds)
-        ended = outcome[0] if outcome else "no answer in time"
+        ended = outcome[0] if outcome else "the request timed out"
         if ended is not None:
             raise NotificationError(self._doing, ended) if isinstance(ended, str) else ended

@@ -31,12 +31,15 @@ _LONGEST = 4000
 #: The names that apprise has for the key of an incident.
 _KEY_FIELDS = ("dedup", "alias", "external_id", "thirdparty", "entity_id")
 _FAILURES = (
-    (smtplib.SMTPAuthenticationError, "the mail server refused the user or the password ({})"),
-    (smtplib.SMTPRecipientsRefused, "the mail server refused the recipient"),
-    (smtplib.SMTPNotSupportedError, "the mail server offers no STARTTLS, or no login"),
-    (smtplib.SMTPResponseException, "the mail server answered {}"),
+    (smtplib.SMTPAuthenticationError, "the mail server rejected the username or password ({})"),
+    (smtplib.SMTPRecipientsRefused, "the mail server rejected the recipient"),
+    (smtplib.SMTPNotSupportedError, "the mail server does not support STARTTLS or authentication"),
+    (smtplib.SMTPResponseException, "the mail server returned {}"),
     (smtplib.SMTPServerDisconnected, "the mail server closed the connection"),
-    (ssl.SSLCertVerificationError, "its certificate does not verify (SSL_CERT_FILE names other CAs)"),
+    (
+        ssl.SSLCertVerificationError,
+        "the receiver's certificate failed verification (set SSL_CERT_FILE to trust another CA)",
+    ),
 )
 
 _troubles: ContextVar[list[str] | None] = ContextVar("troubles", default=None)
@@ -99,11 +102,11 @@ class AppriseService:
         if not sent:
             refusals = (each for each in outcomes if not isinstance(each, HttpAnswer) or each.status >= 300)
             troubles[:0] = (
-                f"it answered {each.status}" if isinstance(each, HttpAnswer) else str(each)
+                f"the receiver returned {each.status}" if isinstance(each, HttpAnswer) else str(each)
                 for each in refusals
             )
-            hint = "check the receiver's URL; `apprise -vv -b test URL` shows more, and may show the URL"
-            why = troubles[0] if troubles else "it refused the message"
+            hint = "check the receiver's URL; `apprise -vv -b test URL` shows details, but may print the URL"
+            why = troubles[0] if troubles else "the receiver rejected the message"
             raise NotificationError(f"notify {self._name}", why, hint=hint)
 
     def _render(self, message: Message) -> tuple[str, str]:
@@ -135,7 +138,7 @@ def _instantiate(receiver: Receiver) -> Any:
     try:
         import apprise  # noqa: PLC0415 - an extra
     except ModuleNotFoundError as error:
-        hint = "install it: pip install '/path/to/bao-backup[notify]'"
+        hint = "install the extra: pip install '/path/to/bao-backup[notify]'"
         raise ExtraMissingError(doing, f"{error.name} is not installed", hint=hint) from error
     for name in _LIBRARIES:
         logger = logging.getLogger(name)
@@ -156,8 +159,13 @@ def _instantiate(receiver: Receiver) -> Any:
     except Exception:  # noqa: BLE001 - its text may repeat the URL; the error below stands for it
         service = None
     if service is None:
-        hint = "docs/how-to/notifications.md shows the forms of URLs"
-        raise ConfigurationError(doing, "apprise knows no such service, or a part is missing", hint=hint)
+        hint = (
+            "use an https:// webhook URL, or an Apprise URL such as "
+            "mailtos://USER:PASSWORD@HOST?to=ADDRESS; apprise --details lists the supported services"
+        )
+        raise ConfigurationError(
+            doing, "apprise does not support this service, or the URL is incomplete", hint=hint
+        )
     return service
 
 

@@ -62,6 +62,6 @@ def open_store(target: Target, credentials: Mapping[str, str], again: Again | No
         and "accessKeyId" in target.provider.facts.credentials
         and not target.endpoint
     ):
-        why = "the file with the credentials names an endpoint, and the target has none"
+        why = "the credentials file sets an endpoint, but the target does not"
         raise ConfigurationError(f"open {target.bucket}", why, hint="add ?endpoint=URL to --target")
     return load_adapter(target.provider).open(target, find_credentials(credentials), again)

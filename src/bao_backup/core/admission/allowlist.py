@@ -91,7 +91,7 @@ def parse_allowlist(text: str) -> Allowlist:
     try:
         return msgspec.json.decode(text, type=Allowlist)
     except (msgspec.MsgspecError, RecursionError) as error:
-        hint = 'write a JSON object such as {"endpoints": ["minio.storage.svc"]}'
+        hint = 'use a JSON object such as {"endpoints": ["minio.storage.svc"]}'
         raise ConfigurationError("read the allowlist", str(error), hint=hint) from error
 
 

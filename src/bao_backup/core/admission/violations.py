@@ -39,7 +39,7 @@ PROGRAM_FOLDERS = (
 CERTIFICATES = "/etc/ssl/certs"
 #: Variables that begin so name the endpoint of a store, as `target.endpoint` does.
 ENDPOINT_VARIABLES = "AWS_ENDPOINT_URL"
-_SECRET = "expected another Secret: this one may hold keys of a whole cluster"  # noqa: S105 - a message
+_SECRET = "expected another Secret: this one may hold the keys to an entire cluster"  # noqa: S105 - a message
 
 
 def cluster_violations(document: OpenBaoCluster, allowlist: Allowlist) -> tuple[Problem, ...]:
@@ -130,7 +130,7 @@ def _check_target(target: Target, allowlist: Allowlist) -> Violations:
 
 
 def _check_connection(connection: ConnectionSpec, namespace: str, allowlist: Allowlist) -> Violations:
-    expected = _expected("a server of this namespace or outside the cluster, or one", "endpoints")
+    expected = _expected("a server in this namespace or outside the cluster, or one", "endpoints")
     for number, address in enumerate(connection.addresses):
         if not allows_server(address, allowlist, namespace):
             yield f"connection.addresses[{number}]", expected
@@ -165,7 +165,10 @@ def _check_template(template: JobTemplate, allowlist: Allowlist) -> Violations:
         yield from _below(f"volumes[{number}]", _check_volume(volume, allowlist))
     for number, mount in enumerate(template.volume_mounts):
         if _hides_program(str(mount.get("mountPath"))):
-            yield f"volumeMounts[{number}].mountPath", "expected a folder without programs, such as /backups"
+            yield (
+                f"volumeMounts[{number}].mountPath",
+                "expected a path that does not hide programs, such as /backups",
+            )
 
 
 def _is_good_endpoint(variable: Mapping[str, Any], allowlist: Allowlist) -> bool:
@@ -190,7 +193,7 @@ def _hides_program(path: str) -> bool:
 def _check_volume(volume: Mapping[str, Any], allowlist: Allowlist) -> Violations:
     for kind in sorted(volume.keys() - {"name"}):
         if not matches(kind, allowlist.volumes):
-            yield kind, _expected("a kind of volume", "volumes")
+            yield kind, _expected("a volume type", "volumes")
     if not allowlist.allows_secret(str(_object(volume.get("secret")).get("secretName", ""))):
         yield "secret.secretName", _SECRET
     sources = _object(volume.get("projected")).get("sources")

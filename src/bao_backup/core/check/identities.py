@@ -9,7 +9,7 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.text import short_recipient
 from bao_backup.core.values import Value
 
-_GIVE_ANOTHER = "give a recipient's private key, or add this one's public key to the recipients"
+_GIVE_ANOTHER = "pass a recipient's private key, or add this identity's public key to the recipients"
 
 
 class IdentityTrial(Value, frozen=True, kw_only=True):
@@ -35,8 +35,10 @@ def judge_identities(trials: Sequence[IdentityTrial], recipients: Sequence[str])
         name = "identity" if number == 1 else f"identity {number}"
         yield _judge_identity(name, trial, recipients, is_served=is_served)
     if unproven := [recipient for recipient in recipients if recipient not in proven]:
-        words = f"no given identity belongs to {_listed(unproven)}"
-        remedy = "have its owner run this check with --identity; replace a recipient whose key is lost"
+        words = f"none of the given identities matches {_listed(unproven)}"
+        remedy = (
+            "ask the key's owner to run this check with --identity; replace any recipient whose key is lost"
+        )
         yield warned("unproven", words, remedy)
 
 
@@ -50,23 +52,31 @@ def _judge_identity(
         new = f"new backups, as {_listed(trial.recipients)}" if trial.recipients else ""
         return passed(name, f"{trial.name} decrypts {', and '.join(filter(None, (new, stored)))}{untried}")
     if is_served and stored:
-        words = f"{trial.name} decrypts {stored}, but no new backups{untried}"
-        return warned(name, words, "keep it until retention has deleted its last backup")
+        words = f"{trial.name} decrypts {stored}, but not new backups{untried}"
+        return warned(
+            name, words, "keep this identity until retention has deleted the last backup that needs it"
+        )
     if is_served and trial.other_targets:
         return skipped(name, f"{trial.name} is for the target {', '.join(trial.other_targets)}")
     if recipients:
-        doing, why = "decrypt new backups", f"it belongs to no recipient of the target: {_listed(recipients)}"
+        doing, why = (
+            "decrypt new backups",
+            f"the identity matches none of the target's recipients: {_listed(recipients)}",
+        )
     else:
-        doing, why = "decrypt stored backups", "it fits neither the newest nor the oldest encrypted one"
+        doing, why = (
+            "decrypt stored backups",
+            "the identity decrypts neither the newest nor the oldest encrypted backup",
+        )
     error = IdentityError(f"{doing} with {trial.name}", why + untried, hint=trial.hint or _GIVE_ANOTHER)
     return failed(name, error)
 
 
 def drill_without_identity(cluster: str) -> CheckLine:
     """The line for drills of an encrypted target that have no identity."""
-    why = "its backups are encrypted, and spec.backup.restoreTest names no identity, so every drill fails"
-    hint = "name a Secret with a recipient's private key in spec.backup.restoreTest.identitySecretRef"
-    return failed("drill identity", IdentityError(f"drill {cluster}", why, hint=hint))
+    why = "the backups are encrypted, but spec.backup.restoreTest has no identity, so every drill will fail"
+    hint = "set spec.backup.restoreTest.identitySecretRef to a Secret with a recipient's private key"
+    return failed("drill identity", IdentityError(f"run drills for {cluster}", why, hint=hint))
 
 
 def _listed(recipients: Sequence[str]) -> str:

@@ -19,7 +19,6 @@ from bao_backup.core.reconcile.backup.observed import Observed
 from bao_backup.core.reconcile.backup.preflight import describe_problems, preflight
 from bao_backup.core.values import Value
 
-_PAGE = "docs/how-to/moving.md"
 #: The operator's CRD drops dozens of fields. The outermost ones are named.
 _MOST_NAMED = 8
 
@@ -49,39 +48,47 @@ def judge_definition(found: Definition) -> CheckLine:
         return passed("crd", f"{found.name} has all fields")
     named = sorted(found.dropped, key=lambda path: path.count("."))[:_MOST_NAMED]
     more = f" and {rest} more" if (rest := len(found.dropped) - len(named)) else ""
-    whose = f"{found.name} is the OpenBao operator's, or an older release's"
-    remedy = "keep the operator's with crds.install=false; replace an older one of bao-backup"
+    whose = f"{found.name} comes from the OpenBao operator or an older release"
+    remedy = (
+        "if the CRD is the operator's, keep it with crds.install=false; if it is from an older bao-backup, "
+        "replace it"
+    )
     if any(path.endswith("backup.target.encryption") for path in found.dropped):
-        more += "; a target's encryption is dropped, too, and its backups are stored in plaintext"
+        more += "; a target's encryption setting is also dropped, so its backups are stored in plaintext"
     return passed("crd", f"{whose}; it drops {', '.join(named)}{more}", remedy)
 
 
 def no_definition(groups: Sequence[str]) -> CheckLine:
     """The line for a Kubernetes cluster without any CRD of clusters."""
-    why = f"neither {' nor '.join(groups)} has it"
-    hint = "install the chart, or apply deploy/crds"
-    return failed("crd", ConfigurationError("find the CRD of OpenBaoCluster", why, hint=hint))
+    why = f"the CRD is not installed in {' or '.join(groups)}"
+    hint = "install the Helm chart, or apply the output of bao-backup crds"
+    return failed("crd", ConfigurationError("find the OpenBaoCluster CRD", why, hint=hint))
 
 
 def judge_policies(found: Sequence[ForeignPolicy]) -> Iterator[CheckLine]:
     """One line for each. Only the API server can tell whether one refuses something."""
     for policy in found:
-        words = f"{policy.name} sees {', '.join(policy.resources)}"
+        words = f"{policy.name} applies to {', '.join(policy.resources)}"
         if policy.asks_for_rights:
-            remedy = f"whoever runs trigger may need them; the manager does not: see {_PAGE}"
-            yield passed("policy", f"{words}, and asks for permissions of their authors", remedy)
+            remedy = "users who run trigger may need these permissions; the manager does not"
+            yield passed("policy", f"{words}, and checks the permissions of whoever changes them", remedy)
         else:
             yield passed("policy", words)
     if not found:
-        yield passed("policy", "no foreign admission policy or webhook sees what the manager writes")
+        yield passed(
+            "policy", "no third-party admission policy or webhook applies to what the manager writes"
+        )
 
 
 def judge_operators(running: Sequence[str]) -> CheckLine:
     """`running` are the Deployments of the OpenBao operator that have replicas."""
     if not running:
-        return passed("operator", "no Deployment of the OpenBao operator has replicas")
-    remedy = f"a cluster that both manage is backed up twice: see {_PAGE}"
-    return warned("operator", f"the OpenBao operator runs: {', '.join(running)}", remedy)
+        return passed("operator", "the OpenBao operator is not running: none of its Deployments has replicas")
+    remedy = (
+        "a cluster that both manage is backed up twice: stop the operator, or assign each namespace to "
+        "only one of them"
+    )
+    return warned("operator", f"the OpenBao operator is running: {', '.join(running)}", remedy)
 
 
 def judge_manager(fleet: Fleet) -> Iterator[CheckLine]:
@@ -96,7 +103,7 @@ def judge_manager(fleet: Fleet) -> Iterator[CheckLine]:
     if fleet.findings or fleet.unchecked:
         return
     if fleet.clusters:
-        yield passed("manager", "a manager runs for each cluster")
+        yield passed("manager", "a manager is running for each cluster")
     else:
         yield skipped("manager", "not checked: there is no cluster to manage")
 
@@ -118,30 +125,37 @@ def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlis
     if document is None:
         yield failed("cluster", DocumentError(f"read the document {name}", observed.problems))
         return
-    where = f"{name} in {groups[0]}" + "".join(
-        f" (the one in {other} does not count)" for other in groups[1:]
-    )
+    where = f"{name} in {groups[0]}" + "".join(f" (the one in {other} is ignored)" for other in groups[1:])
     if document.spec.backup is None:
         yield skipped("cluster", f"{where} has no spec.backup")
         return
     verdict = observed.status.condition(CONDITION)
     is_managed = observed.status.observed_generation == observed.generation
     if is_managed and verdict is not None and verdict.status == "False":
-        hint = "correct the document, or the installation's value `allowed`"
+        hint = "correct the document, or the chart value `allowed`"
         yield failed("cluster", ConfigurationError(f"back up {where}", verdict.message, hint=hint))
     elif blocked := preflight(observed, Trigger.SCHEDULED):
-        words = f"{where} gets no backup now: {blocked.message}"
-        yield warned("cluster", words, f"see {blocked.reason} in docs/reference/errors.md")
+        words = f"{where} is not being backed up: {blocked.message}"
+        yield warned(
+            "cluster",
+            words,
+            f"backups resume once {blocked.reason} is resolved; bao-backup status shows the current state",
+        )
     else:
         yield passed("cluster", f"{where} is valid" + ("" if is_managed else "; no manager has seen it yet"))
     if not is_managed and (violations := cluster_violations(document, defaults)):
         words = f"{name}: {describe_problems(violations)}"
-        yield warned("allowed", words, "remove the field, or name its value in the chart's value `allowed`")
+        yield warned("allowed", words, "remove the field, or add its value to the chart value `allowed`")
     backup = document.spec.backup
     if backup.drills and backup.target.recipients and not backup.drills.identity_secret:
         yield drill_without_identity(name)
     if document.warnings:
         yield warned("mistake", f"{name}: {describe_problems(document.warnings)}", "correct the document")
     if document.ignored:
-        words = f"{name}: without effect here: {', '.join(document.ignored)}"
-        yield warned("ignored", words, f"see {_PAGE} for what to use instead")
+        words = f"{name}: these fields have no effect in bao-backup: {', '.join(document.ignored)}"
+        yield warned(
+            "ignored",
+            words,
+            "remove these fields unless the OpenBao operator still needs them; bao-backup schema lists "
+            "the supported fields",
+        )

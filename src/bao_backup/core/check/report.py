@@ -143,7 +143,7 @@ def _judge_clock(
     name: str, whose: str, offset: timedelta | None, error: Callable[[str], BaoBackupError]
 ) -> CheckLine:
     if offset is None:
-        return skipped(name, f"the {whose} does not tell its time")
+        return skipped(name, f"the {whose} does not report its time")
     apart = abs(offset)
     if apart < timedelta(seconds=2):
         return passed(name, f"the clocks of this machine and the {whose} agree")
@@ -151,7 +151,9 @@ def _judge_clock(
     words = f"the {whose}'s clock is {duration_in_words(apart)} {ahead} this machine's"
     if apart > TOLERATED:
         return failed(name, error(words))
-    remedy = "set both clocks (NTP): further apart, logins are refused" if apart > SUSPICIOUS else ""
+    remedy = (
+        "synchronize both clocks (NTP): with a larger skew, logins are rejected" if apart > SUSPICIOUS else ""
+    )
     return passed(name, words, remedy)
 
 
@@ -172,17 +174,17 @@ def with_expiries(
 def judge_slots(schedule: Schedule | None, now: datetime, *, suspended: bool = False) -> CheckLine:
     """The times of the next backups."""
     if schedule is None:
-        return skipped("nextSlot", "no schedule is known here: only a document has one")
+        return skipped("nextSlot", "no schedule is configured: only a document can set one")
     first, *later = schedule.next_starts(now, MOST_A_DAY + 1)
     then = ", ".join(time_in_words(start) for start in later[: SLOTS_SHOWN - 1])
     words = f"{time_in_words(first)}, {age_in_words(first, now)}; then {then}"
     if suspended:
         remedy = "set spec.backup.suspend to false to take backups"
-        return passed("nextSlot", f"none: spec.backup.suspend is true; else {words}", remedy)
+        return passed("nextSlot", f"none, because spec.backup.suspend is true; otherwise {words}", remedy)
     if later[-1] - first < timedelta(days=1):
         remedy = (
-            f"that is more than {MOST_A_DAY} backups a day: see the schedule's minutes and hours,"
-            " as * */6 * * * means every minute of each sixth hour"
+            f"that is more than {MOST_A_DAY} backups a day: check the schedule's minute and hour fields (* "
+            "*/6 * * * means every minute of every sixth hour)"
         )
         return passed("nextSlot", words, remedy)
     return passed("nextSlot", words)
@@ -206,7 +208,7 @@ def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> 
     return Result(
         outcome=Outcome.FAILED if bad else Outcome.SUCCEEDED,
         reason=bad[0].reason if bad else "ConfigurationProven",
-        message=in_one_line(bad) if bad else f"the configuration is proven: {counts}",
+        message=in_one_line(bad) if bad else f"the configuration passed the check: {counts}",
         exit_code=report.exit_code,
         started=started,
         finished=finished,

@@ -18,7 +18,7 @@ from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.text import count_in_words, duration_in_words
 
 #: The hint for tokens that expire.
-_LASTING_LOGIN = "use a periodic token, or let runs log in by themselves (AppRole, JWT)"
+_LASTING_LOGIN = "use a periodic token, or an auth method that logs in on each run (AppRole, JWT)"
 #: A follower is behind if it lacks this number of Raft entries. Autopilot has the same limit.
 LATE_ENTRIES = 1000
 
@@ -28,23 +28,27 @@ def judge_token(facts: LoginFacts) -> CheckLine:
     if facts.known is None:
         return warned("login", END_UNKNOWN, ALLOW_LOOKUP)
     if not facts.known:
-        return passed("login", "there is a token; the next line shows whether it is valid")
+        return passed("login", "a token is configured; the next line shows whether it is valid")
     if facts.uses_left is not None:
         words = f"the token has {count_in_words(facts.uses_left, 'use')} left"
-        return warned("login", words, f"each backup needs several; {_LASTING_LOGIN}")
+        return warned("login", words, f"each backup takes several uses; {_LASTING_LOGIN}")
     if facts.seconds_left is None:
         return passed("login", "the token does not expire")
     left = duration_in_words(timedelta(seconds=facts.seconds_left))
     if facts.periodic:
-        return passed("login", f"each run renews the token, which is periodic; without one it ends in {left}")
-    return passed("login", f"the token ends in {left}", f"then every backup fails: {_LASTING_LOGIN}")
+        return passed(
+            "login", f"the token is periodic, and each run renews it; without a run it expires in {left}"
+        )
+    return passed(
+        "login", f"the token expires in {left}", f"after that, every backup will fail: {_LASTING_LOGIN}"
+    )
 
 
 def judge_login(method: AuthMethod | None, address: str) -> CheckLine:
     """The line of a login that the server accepted. No server tells how many uses a secret id has left."""
-    words = f"{address} accepts it"
+    words = f"{address} accepted the login"
     if method is AuthMethod.APPROLE:
-        words += "; if the uses of the secret id are limited, this check took one, as each run does"
+        words += "; if the secret ID has limited uses, this check consumed one, as each run does"
     return passed("login", words)
 
 
@@ -59,12 +63,12 @@ def judge_rights(capabilities: Capabilities, leader_check: LeaderCheck) -> Check
     if found <= {"read"}:
         return passed(
             "snapshot",
-            f"the login may read {SNAPSHOT_PATH}, and the server sends one",
+            f"the login can read {SNAPSHOT_PATH}, and the server sends a snapshot",
             "; ".join(leader_check.warnings),
         )
     more = ", ".join(sorted(found - {"read"}))
-    words = f"the login may read {SNAPSHOT_PATH}, and more than a backup needs: {more}"
-    remedy = "give runs a login of their own; bao-backup policy prints least-privilege permissions"
+    words = f"the login can read {SNAPSHOT_PATH}, but has more permissions than a backup needs: {more}"
+    remedy = "use a dedicated login for backups; bao-backup policy prints least-privilege permissions"
     return passed("snapshot", words, "; ".join((*leader_check.warnings, remedy)))
 
 
@@ -80,8 +84,8 @@ def judge_seal(seal: Seal, keys: tuple[str, ...], *, whole: bool) -> CheckLine:
     if not seal.automatic or whole:
         return passed("seal", words)
     remedy = (
-        "the server uses the seal's key at the end of a snapshot, and this one is too big to be read so far "
-        "here: look whether the first backup succeeds"
+        "the server uses the seal's key only at the end of a snapshot, and this snapshot is too large for "
+        "the check to read completely: confirm that the first backup succeeds"
     )
     return passed("seal", words, remedy)
 
@@ -99,7 +103,7 @@ def judge_nodes(
     """
     newest = max((node.applied_index for node in nodes), default=0)
     troubles = [trouble for node in nodes if (trouble := _trouble(node, newest))]
-    words = f"{count_in_words(len(nodes), 'node')} asked, {leader.address} leads"
+    words = f"{count_in_words(len(nodes), 'node')} queried, the leader is {leader.address}"
     unnamed = members is not None and len(members) > len(nodes)
     if members is not None and unnamed:
         words = f"{words}; the cluster has {len(members)}"
@@ -109,9 +113,11 @@ def judge_nodes(
         unless = " (unless the cluster has only one node)" * (
             members is None and route.balancing is Balancing.NONE
         )
-        troubles.append(f"backups work through it, but a restore needs the leader's own address{own}{unless}")
+        troubles.append(
+            f"backups work through this address, but a restore needs the leader's own address{own}{unless}"
+        )
     elif unnamed and route.balancing is Balancing.NONE:
-        troubles.append("give the address of each node: else backups stop when its node stops leading")
+        troubles.append("list the address of every node, or backups will stop when the leader changes")
     return passed("nodes", words, "; ".join(troubles))
 
 
@@ -122,9 +128,7 @@ def _trouble(node: Node, newest: int) -> str:
         case NodeState.ACTIVE | NodeState.STANDBY:
             late = newest - node.applied_index if node.applied_index else 0
             return (
-                f"{name} is {late} entries behind: look at its disk and network"
-                if late > LATE_ENTRIES
-                else ""
+                f"{name} is {late} entries behind: check its disk and network" if late > LATE_ENTRIES else ""
             )
         case NodeState.SEALED:
             return f"{name} is sealed: unseal it"
@@ -137,4 +141,4 @@ def _trouble(node: Node, newest: int) -> str:
 def judge_unrevoked(error: BaoBackupError) -> CheckLine:
     """The line of a token that could not be revoked. This does not fail backups."""
     remedy = 'the policy needs: path "auth/token/revoke-self" { capabilities = ["update"] }'
-    return not_permitted("revoke", f"the login's token was not revoked: {error.why}", remedy)
+    return not_permitted("revoke", f"the login token was not revoked: {error.why}", remedy)

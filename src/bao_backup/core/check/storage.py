@@ -69,21 +69,21 @@ def _unseen(name: str, what: str, why: UnknownFact) -> CheckLine:
     if why is UnknownFact.NOT_PERMITTED:
         return not_permitted(
             name,
-            f"the identity may not see {what}",
-            "only this check needs it; ask the owner of the store",
+            f"the identity has no permission to read {what}",
+            "only this check needs that permission; ask the store's owner about the setting",
         )
-    return skipped(name, f"the store does not tell {what}")
+    return skipped(name, f"the store does not report {what}")
 
 
 def _versioning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "versioning"
     if isinstance(facts.versioning, UnknownFact):
-        return _unseen(name, "whether it keeps old versions", facts.versioning)
+        return _unseen(name, "the versioning status", facts.versioning)
     if not facts.versioning:
-        return passed(name, "off: deleted objects are lost")
-    stays = "on: dropped backups stay as old versions" if drops(expected.retention) else "on"
+        return passed(name, "off: deleted objects cannot be recovered")
+    stays = "on: deleted backups remain as old versions" if drops(expected.retention) else "on"
     remedy = (
-        "let a rule of the store remove old versions after some days" if drops(expected.retention) else ""
+        "add a lifecycle rule that removes old versions after a few days" if drops(expected.retention) else ""
     )
     return passed(name, stays, remedy)
 
@@ -93,73 +93,86 @@ def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine |
     if expected.lock_days:
         return None
     if expected.locked_by_default and expected.lock_seen is False:
-        remedy = "give the bucket a default retention, and the identity the right s3:GetObjectRetention"
-        return warned("lock", "s3.objectLock is set, but the probe has no known lock", remedy)
+        remedy = "set a default retention on the bucket, and grant the identity s3:GetObjectRetention"
+        return warned("lock", "s3.objectLock is set, but no lock was found on the test object", remedy)
     if (
         not facts.locks_unreadable
         or facts.lock is False
         or not (expected.may_delete or drops(expected.retention))
     ):
         return None
-    remedy = "allow the identity s3:GetObjectRetention, as bao-backup policy store prints it for retention"
+    remedy = "grant the identity s3:GetObjectRetention, which bao-backup policy store includes for retention"
     if facts.locks_expected or facts.lock_default:
-        words = "the store locks objects, and the identity may not read locks: retention deletes nothing"
+        words = "the store locks objects, but the identity cannot read locks, so retention deletes nothing"
         return warned("lock", words, remedy)
-    words = "the identity may not read locks: retention would hide a locked backup behind a delete marker"
+    words = "the identity cannot read locks, so retention would hide a locked backup behind a delete marker"
     return warned("lock", words, remedy)
 
 
 def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lock"
     if isinstance(facts.lock, UnknownFact):
-        line = _unseen(name, "whether objects can be locked", facts.lock)
+        line = _unseen(name, "the object lock configuration", facts.lock)
         if not expected.lock_days:
             return line
-        return not_permitted(name, line.words, "the first backup shows whether objectLock works there")
+        return not_permitted(name, line.words, "the first backup will show whether objectLock works")
     if not facts.lock:
         if not expected.lock_days:
-            return passed(name, "off: anybody with permission to delete can delete backups")
-        why = f"objectLock asks for {count_in_words(expected.lock_days, 'day')}, and the store locks nothing"
-        hint = "make a bucket with object lock, or take objectLock out of spec.backup.target"
-        return failed(name, StorageError("look at the store's object lock", why, hint=hint))
-    by_itself = f"; by itself the store locks each object: {facts.lock_default}" if facts.lock_default else ""
+            return passed(name, "off: anyone with delete permission can delete backups")
+        why = (
+            f"objectLock is set to {count_in_words(expected.lock_days, 'day')}, but object lock is not "
+            "enabled in the store"
+        )
+        hint = "create a bucket with object lock, or remove objectLock from spec.backup.target"
+        return failed(name, StorageError("use object lock", why, hint=hint))
+    by_itself = (
+        f"; the store also locks each object by default: {facts.lock_default}" if facts.lock_default else ""
+    )
     if expected.lock_days:
         asked = f"on, and each backup is locked for {count_in_words(expected.lock_days, 'day')}"
-        return passed(name, f"{asked}{by_itself}; the permission to lock is shown by the first backup")
-    return passed(name, f"on{by_itself or ', and nothing asks for it'}")
+        return passed(
+            name,
+            f"{asked}{by_itself}; the first backup will show whether the identity has permission to lock",
+        )
+    return passed(name, f"on{by_itself or ', but not used'}")
 
 
 def _lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lifecycle"
     if isinstance(facts.lifecycle, UnknownFact):
-        return _unseen(name, "its rules for old objects", facts.lifecycle)
+        return _unseen(name, "the lifecycle rules", facts.lifecycle)
     concerned = [rule for rule in facts.lifecycle if rule.concerns(f"{expected.prefix}/")]
     if not concerned:
-        return passed(name, "no rule of the store removes backups")
+        return passed(name, "no lifecycle rule removes backups")
     told = ", ".join(rule.words for rule in concerned)
     if danger := next(_dangers(concerned, expected), None):
         return warned(name, f"{told}: {danger[0]}", danger[1])
     early = {rule: words for rule in concerned if (words := _too_early(rule, expected))}
     if not early:
-        return passed(name, f"{told}: not before the retention does")
-    remedy = "let the rule act later than the retention, or remove it: it may delete the last good backup"
+        return passed(name, f"{told}: no earlier than retention would")
+    remedy = (
+        "set the rule to act later than retention, or remove the rule: it could delete the last good backup"
+    )
     if all(rule.archive for rule in early):
-        remedy = "an archived backup must be thawed before a restore; keep the receipts (.json) readable"
-    return passed(name, f"{told}, and {'; '.join(dict.fromkeys(chain(*early.values())))}", remedy)
+        remedy = (
+            "an archived backup must be retrieved from the archive tier before a restore; keep the "
+            "receipts (.json) readable"
+        )
+    return passed(name, f"{told}, but {'; '.join(dict.fromkeys(chain(*early.values())))}", remedy)
 
 
 def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
     """What the rules do to the newest backups and to pinned ones, each with its remedy."""
     for rule in rules:
         if rule.date:
-            yield "the age of a backup does not protect it", "give the rule a number of days instead"
+            yield "this affects even the newest backups", "use a number of days in the rule instead of a date"
         elif rule.archive and rule.days < _RECENT_DAYS:
-            hours = "a restore of a recent backup has to wait for hours"
-            yield hours, f"let the rule archive after {_RECENT_DAYS} days or later"
+            hours = "restoring a recent backup would have to wait for hours"
+            yield hours, f"set the rule to archive after {_RECENT_DAYS} days or more"
         for backup in expected.pinned:
             until = backup.pinned_until
             if until is not None and expires(rule, backup, until) and not spares(rule, until):
-                yield f"the pin of {backup.key} does not protect it", SPARE_PINS
+                yield f"this also affects the pinned backup {backup.key}", SPARE_PINS
 
 
 def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
@@ -174,9 +187,9 @@ def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
             continue
         kept = kept_days(policy)
         if kept is None:
-            found.append(f"backups{whose} are to be kept without a limit of age")
+            found.append(f"retention keeps backups{whose} with no age limit")
         elif rule.days < kept:
-            found.append(f"backups{whose} are to be kept for {count_in_words(math.ceil(kept), 'day')}")
+            found.append(f"retention keeps backups{whose} for {count_in_words(math.ceil(kept), 'day')}")
     return found
 
 
@@ -193,14 +206,16 @@ def kept_days(policy: ClassPolicy | None) -> float | None:
 def _uploads(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "uploads"
     if isinstance(facts.abandoned, UnknownFact):
-        return _unseen(name, "its rules for unfinished uploads", facts.abandoned)
+        return _unseen(name, "the rules for unfinished uploads", facts.abandoned)
     concerned = [rule.days for rule in facts.abandoned if rule.concerns(f"{expected.prefix}/")]
     if not concerned:
-        return passed(name, "no rule removes unfinished uploads: each run removes those of its own cluster")
+        return passed(
+            name, "no lifecycle rule removes unfinished uploads; each run removes those of its own cluster"
+        )
     days = min(concerned)
     words = f"unfinished uploads are removed after {count_in_words(days, 'day')}"
     if days * _DAY < expected.deadline_seconds:
-        return passed(name, words, "a run may take longer: let the rule remove them later")
+        return passed(name, words, "a run can take longer than that: set the rule to remove them later")
     return passed(name, words)
 
 
@@ -209,17 +224,19 @@ def _encryption(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     if expected.encryption:
         return passed(name, f"requested with each upload: {expected.encryption}")
     if isinstance(facts.encryption, UnknownFact):
-        return _unseen(name, "how it encrypts", facts.encryption)
-    return passed(name, f"by the store itself: {facts.encryption}" if facts.encryption else "none")
+        return _unseen(name, "the encryption settings", facts.encryption)
+    return passed(name, f"the store's default: {facts.encryption}" if facts.encryption else "none")
 
 
 def _space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "space"
     if facts.free is None:
-        return skipped(name, "the store does not tell how much is free")
-    words = "; ".join(part for part in (f"{size_in_words(facts.free)} are free", facts.access) if part)
+        return skipped(name, "the store does not report its free space")
+    words = "; ".join(part for part in (f"{size_in_words(facts.free)} free", facts.access) if part)
     if facts.free < expected.largest:
-        needed = f"the largest backup has {size_in_words(expected.largest)}: free space, or keep fewer"
+        needed = (
+            f"the largest backup is {size_in_words(expected.largest)}: free up space, or keep fewer backups"
+        )
         return passed(name, words, needed)
     return passed(name, words)
 

@@ -16,7 +16,7 @@ class DrillServerMissingError(ConfigurationError):
     """There is no server program here that can load the backup."""
 
     reason = "DrillServerMissing"
-    default_hint = "name one with --server-binary: the backup's product, of its version or a newer one"
+    default_hint = "set --server-binary to the same product as the backup, in the same or a newer version"
 
 
 class NotIsolatedError(ConfigurationError):
@@ -24,7 +24,8 @@ class NotIsolatedError(ConfigurationError):
 
     reason = "NotIsolated"
     default_hint = (
-        "allow user namespaces on this machine, or run the drill elsewhere: see docs/how-to/drills.md"
+        "allow unprivileged user namespaces on this machine (sysctl, AppArmor, seccomp or "
+        "RestrictNamespaces may block them), or run the drill on another machine"
     )
 
 
@@ -32,14 +33,18 @@ class DrillInconclusiveError(ConfigurationError):
     """The drill could not judge the backup: its server or this machine failed, or may have."""
 
     reason = "DrillInconclusive"
-    default_hint = "this says nothing about the backup; --verbose prints the end of the server's log"
+    default_hint = (
+        "this does not mean that the backup is damaged; --verbose prints the end of the server's log"
+    )
 
 
 class MountsNotServedError(ConfigurationError):
     """The restored server is active, but does not serve some secret engines or auth methods."""
 
     reason = "MountsNotServed"
-    default_hint = "the backup is intact; this server needs plugins for them; --verbose prints its answers"
+    default_hint = (
+        "the backup is intact, but this server needs plugins for these mounts; --verbose prints its responses"
+    )
 
 
 class CanaryError(ConfigurationError):
@@ -47,7 +52,7 @@ class CanaryError(ConfigurationError):
 
     reason = "CanaryDiffers"
     default_hint = (
-        "look at it in the backup with bao-backup secrets get; correct the canary, or restore another backup"
+        "check the secret with bao-backup secrets get; correct the canary, or restore another backup"
     )
 
 

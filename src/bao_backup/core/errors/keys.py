@@ -10,7 +10,7 @@ class ExtraMissingError(ConfigurationError):
     """A library that only some commands need is not installed."""
 
     reason = "ExtraMissing"
-    default_hint = "install the extra that has it"
+    default_hint = "install the extra that provides the missing library"
 
 
 class KeysUnusableError(ConfigurationError):
@@ -31,42 +31,52 @@ class KeyServiceError(ConfigurationError):
     """A transit server or a cloud's key service did not decrypt the encrypted root key."""
 
     reason = "KeyServiceFailed"
-    default_hint = "check the address of the key service, and that the identity may decrypt with the key"
+    default_hint = (
+        "check the key service's address, and that the identity has permission to decrypt with the key"
+    )
 
 
 class SecretNotInBackupError(ConfigurationError):
     """The backup has no such namespace, mount, secret, version or field."""
 
     reason = "SecretNotInBackup"
-    default_hint = "bao-backup secrets list shows the contents of the backup"
+    default_hint = "run bao-backup secrets list to see what the backup contains"
 
 
 class SecretNotWrittenError(ConfigurationError):
     """A running server did not accept the secret, or its present version could not be read."""
 
     reason = "SecretNotWritten"
-    default_hint = "check the address and the engine, and that the token may read and write the secret"
+    default_hint = (
+        "check the address and the secrets engine, and that the token has permission to read and write the "
+        "secret"
+    )
 
 
 class KeysRefusedError(VerificationError):
     """The keys are well formed, but do not open this backup."""
 
     reason = "KeysRefused"
-    default_hint = "use this cluster's keys from the time of the backup: a rekey changes them"
+    default_hint = "use the keys that this cluster had when the backup was taken: a rekey changes them"
 
 
 class ArchiveForgedError(VerificationError):
     """The checksums agree, but the cluster did not seal them: somebody else made or changed the archive."""
 
     reason = "ArchiveForged"
-    default_hint = "do not restore from it; find out who writes to the store, and take another backup"
+    default_hint = (
+        "do not restore this backup; find out who has write access to the store, and take another backup"
+    )
 
 
 class RecordsUnreadableError(VerificationError):
     """The keys open the backup, but some of its records fail their authentication."""
 
     reason = "RecordsUnreadable"
-    default_hint = "take another backup and prove it; if it fails, too, the server's data is damaged"
+    default_hint = (
+        "take another backup and open it with bao-backup prove; if that fails too, the server's data is "
+        "damaged"
+    )
 
 
 class IdentityError(ConfigurationError):
@@ -74,6 +84,6 @@ class IdentityError(ConfigurationError):
 
     reason = "IdentityMissing"
     default_hint = (
-        "give the private key of a recipient with --identity FILE; to a manager's drill or restore, with"
-        " identitySecretRef"
+        "pass a recipient's private key with --identity FILE, or with identitySecretRef for a manager's "
+        "drill or restore"
     )

@@ -12,7 +12,7 @@ class KubernetesError(ConfigurationError):
     """The Kubernetes API server failed. This type itself: it cannot answer now (5xx, throttling)."""
 
     reason = "KubernetesFailed"
-    default_hint = "check the API server; the request is repeated"
+    default_hint = "check the API server; the request will be retried"
     transient = True
 
 
@@ -20,7 +20,7 @@ class KubernetesUnreachableError(KubernetesError):
     """No connection to the API server, or no answer in time."""
 
     reason = "KubernetesUnreachable"
-    default_hint = "check that the API server runs, and the kubeconfig's server and CA"
+    default_hint = "check that the API server is running, and the server address and CA in the kubeconfig"
 
 
 class KubernetesDeniedError(KubernetesError):
@@ -35,14 +35,16 @@ class KubernetesTerminatingError(KubernetesDeniedError):
     """The namespace is being deleted, so nothing can be created in it."""
 
     reason = "NamespaceTerminating"
-    default_hint = "if the namespace should be deleted, do nothing; its backups stay in the store"
+    default_hint = (
+        "if the namespace is being deleted on purpose, no action is needed; its backups stay in the store"
+    )
 
 
 class KubernetesRefusedError(KubernetesError):
     """The API server refuses the object as invalid."""
 
     reason = "KubernetesRefused"
-    default_hint = "correct the field that the API server names"
+    default_hint = "correct the field that the API server rejected"
     transient = False
 
 
@@ -50,7 +52,7 @@ class KubernetesConflictError(KubernetesError):
     """The object exists already, or somebody else changed it."""
 
     reason = "KubernetesConflict"
-    default_hint = "read the object again, and repeat the change"
+    default_hint = "read the object again and retry the change"
 
 
 class KubernetesMissingError(KubernetesError):

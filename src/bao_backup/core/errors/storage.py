@@ -16,7 +16,7 @@ class StorageError(BaoBackupError):
 
     exit_code = 5
     reason = "StorageFailed"
-    default_hint = "check spec.backup.target or --target, and the store's own log"
+    default_hint = "check spec.backup.target or --target, and the store's logs"
 
     #: How often the request was retried.
     retries = 0
@@ -28,14 +28,16 @@ class StorageDeniedError(StorageError):
     """The store accepts our identity, but denies the request."""
 
     reason = "StorageDenied"
-    default_hint = "the credentials need to put, get, list and delete objects below the prefix"
+    default_hint = "grant the credentials permission to put, get, list and delete objects under the prefix"
 
 
 class ObjectLockedError(StorageDeniedError):
     """An object lock, a hold or a retention policy protects the object from changes."""
 
     reason = "ObjectLocked"
-    default_hint = "this is no fault: wait until the object's retention ends, or remove the hold"
+    default_hint = (
+        "the lock works as intended: wait until the object's retention period ends, or remove the hold"
+    )
 
     #: The end of the lock, if the store told it.
     until: datetime | None = None
@@ -52,9 +54,7 @@ class StorageExpiredError(StorageLoginError):
     """The credentials have expired: a session, a token or a signature."""
 
     reason = "StorageLoginExpired"
-    default_hint = (
-        "provide fresh credentials, or find out why they are not renewed; check this machine's clock"
-    )
+    default_hint = "provide new credentials, or find out why they are not renewed; check this machine's clock"
 
 
 class StorageClockError(StorageLoginError):
@@ -68,7 +68,7 @@ class StorageRegionError(StorageError):
     """The bucket is in another region, or at another endpoint."""
 
     reason = "StorageWrongRegion"
-    default_hint = "correct spec.backup.target: region and endpoint; or the same in the URL of --target"
+    default_hint = "correct the region and endpoint in spec.backup.target, or in the --target URL"
 
 
 class BucketNotFoundError(StorageError):
@@ -76,8 +76,8 @@ class BucketNotFoundError(StorageError):
 
     reason = "BucketNotFound"
     default_hint = (
-        "if it held backups, check first that its disk is mounted and its name is right: a new one would be"
-        " empty; otherwise create it, since bao-backup never does"
+        "if the target already had backups, first check its name and that its disk is mounted, because a "
+        "new one would be empty; otherwise create it: bao-backup never does"
     )
 
 
@@ -85,7 +85,7 @@ class CopiesMissingError(StorageError):
     """The second target does not have all good backups yet."""
 
     reason = "CopiesMissing"
-    default_hint = "run it again: it goes on with the next backup"
+    default_hint = "run the command again to copy the remaining backups"
 
 
 class BackupsMissingError(StorageError):
@@ -93,7 +93,7 @@ class BackupsMissingError(StorageError):
 
     reason = "BackupsMissing"
     default_hint = (
-        "mount the disk; if the backups were removed on purpose, start a backup by hand: bao-backup trigger"
+        "mount the disk; if the backups were removed on purpose, start a backup manually: bao-backup trigger"
     )
 
 
@@ -101,7 +101,7 @@ class ObjectNotFoundError(StorageError):
     """No object has this key."""
 
     reason = "ObjectNotFound"
-    default_hint = "bao-backup list shows the backups"
+    default_hint = "run bao-backup list to see the available backups"
 
 
 class ObjectExistsError(StorageError):
@@ -115,14 +115,14 @@ class ObjectChangedError(StorageError):
     """The object has changed since it was read."""
 
     reason = "ObjectChanged"
-    default_hint = "somebody else writes to this prefix; run it again"
+    default_hint = "another process is writing to this prefix; try again"
 
 
 class ReadingsDifferError(StorageError):
     """One reading of an object failed its checks, and a second one returned other bytes."""
 
     reason = "ReadingsDiffer"
-    default_hint = "run it again; if it repeats, look for a proxy, a network or a disk that changes data"
+    default_hint = "try again; if the error repeats, check for a proxy, network or disk that corrupts data"
     transient = True
 
 
@@ -138,14 +138,14 @@ class StorageUntrustedError(StorageError):
     """The store's certificate does not verify."""
 
     reason = "StorageUntrusted"
-    default_hint = "add its CA as caCert to the credentials"
+    default_hint = "add the store's CA certificate to the credentials as caCert"
 
 
 class StorageUnavailableError(StorageError):
     """The store cannot answer now: 5xx, a timeout, or too many requests."""
 
     reason = "StorageUnavailable"
-    default_hint = "try again later; if it lasts, ask the store's operator"
+    default_hint = "try again later; if the error persists, contact the store's administrator"
     transient = True
 
 
@@ -153,7 +153,10 @@ class StorageThrottledError(StorageUnavailableError):
     """The store asks for fewer requests."""
 
     reason = "StorageThrottled"
-    default_hint = "try again later; if it lasts, spread the schedules (jitterSeconds) or raise the limits"
+    default_hint = (
+        "try again later; if the error persists, spread out the schedules (jitterSeconds) or raise the "
+        "store's rate limits"
+    )
     transient = True
 
 
@@ -161,7 +164,7 @@ class StorageFullError(StorageError):
     """No space is left, or a quota is reached."""
 
     reason = "StorageFull"
-    default_hint = "free or add space, or lower spec.backup.retention and run bao-backup prune"
+    default_hint = "free up or add space, or lower spec.backup.retention and run bao-backup prune"
 
 
 class StorageQuotaError(StorageFullError):
@@ -175,11 +178,14 @@ class StorageKeyError(StorageError):
     """The key that encrypts the objects is missing, disabled, or not allowed for us."""
 
     reason = "StorageKeyUnusable"
-    default_hint = "check the key in the key management service: its state, and who may use it"
+    default_hint = "check the key's state and permissions in the key management service"
 
 
 class ObjectArchivedError(StorageError):
     """The object is in an archive tier, and must be restored from there first."""
 
     reason = "ObjectArchived"
-    default_hint = "restore it from the archive tier first, and let no bucket rule archive backups"
+    default_hint = (
+        "restore the object from the archive tier first, and exclude backups from lifecycle rules that "
+        "archive objects"
+    )

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 #: The alternatives that hints have for the command line, as regular expressions.
 _ALTERNATIVES = (
     r"; without a document,? [^;]*",
-    r"; or the same in the URL of --target",
+    r", or in the --target URL",
     r"(?<=spec\.backup\.target) or --target(?![\w-])",
     r" or with --address",
     r", or give (?:--allow-insecure|--encrypt-to|rules such as --keep-daily 7)",
@@ -19,7 +19,7 @@ _ALTERNATIVES = (
 #: What the hints of a drill name, and what a scheduled drill has in its place.
 _OF_DRILLS = {
     r"--server-binary": "spec.backup.restoreTest.server",
-    r"--identity FILE; to a manager's drill or restore, with identitySecretRef": "identitySecretRef",
+    r"--identity FILE, or with identitySecretRef for a manager's drill or restore": "identitySecretRef",
     r"--timeout \(for a scheduled drill, its deadlineSeconds\)": "spec.backup.restoreTest.deadlineSeconds",
     r"--unseal-keys, or the option of the backup's seal": "spec.backup.restoreTest.unseal",
     r"(?<=; )--verbose prints": "bao-backup drill --verbose prints",

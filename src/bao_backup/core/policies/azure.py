@@ -71,7 +71,10 @@ def written_condition(request: PolicyRequest) -> str:
 def _role_step(request: PolicyRequest) -> PolicyStep:
     create = command("az", "role", "definition", "create", "--role-definition", f"@{ROLE}")
     return PolicyStep(
-        why="The role. If you may not create roles, use Storage Blob Data Contributor. It allows more.",
+        why=(
+            "Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants "
+            "more permissions."
+        ),
         files=(File(name=ROLE, content=role(request)),),
         commands=(create,),
     )
@@ -91,7 +94,7 @@ def _assignment(request: PolicyRequest) -> PolicyStep:
         *(("--condition", f"@{CONDITION}", "--condition-version", "2.0") if files else ()),
     )
     return PolicyStep(
-        why="Assigns the role, at this container, to the identity of the runs.",
+        why="Assign the role to the runs' identity, scoped to this container.",
         files=files,
         commands=(assign,),
     )
@@ -106,35 +109,37 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
         *("--issuer", request.issuer or "<ISSUER>", "--subject", request.token_subject),
         *("--audiences", AUDIENCE),
     )
-    why = "With Azure Workload Identity: this ServiceAccount can use the managed identity."
+    why = "With Azure Workload Identity: allow this ServiceAccount to use the managed identity."
     return (PolicyStep(why=why, commands=(create,)),)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = [
         (
-            "The container is the smallest scope of a role. If clusters must not see one another's backups, "
-            "give each its own container."
+            "A container is the smallest scope for a role. If clusters must not see one another's "
+            "backups, give each its own container."
         ),
         (
-            "No role limits an account key: it may do everything. A signature has its own permissions: "
-            "racwl, with retention racwdl."
+            "Roles do not restrict an account key, which has full access. A SAS token has its own "
+            "permissions: it needs racwl, or racwdl with retention."
         ),
     ]
     if request.purpose is Purpose.RESTORE:
-        found.append("The write right is for the safety backup. Remove it if safetyBackup is false.")
+        found.append("The write permission is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:
         found.append(
-            "The condition limits the permission to write to the receipts of backups that the store did not "
-            "delete, and to a small object that shows the store's clock."
+            "The condition limits writes to the receipts of backups that the store did not delete, and to "
+            "a small object that is used to read the store's clock."
         )
     if request.purpose is Purpose.VERIFY:
         found.append(
-            "The condition limits writing to receipts and the results of checks, and deleting to records of "
-            "damage. Remove both permissions to only list, show and download."
+            "The condition limits writes to receipts and check results, and deletes to damage records. "
+            "Remove both permissions if you only need list, show and download."
         )
     if request.purpose is Purpose.COPY:
-        found.append("The condition limits deleting to pins and marks: a copy repeats unpin and accept.")
+        found.append(
+            "The condition limits deletes to pins and marks, because copy replicates unpin and accept."
+        )
     return tuple(found)
 
 
@@ -170,7 +175,10 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tup
         *("az", "storage", "account", "management-policy", "create", "--account-name", account),
         *("--resource-group", "<RESOURCE-GROUP>", "--policy", f"@{JSON}"),
     )
-    why = "The rules of the account. This replaces all existing rules: add those that you want to keep."
+    why = (
+        "Set the account's lifecycle rules. This replaces all existing rules, so add any that you want to "
+        "keep."
+    )
     return (
         PolicyStep(
             why=why, files=(File(name=JSON, content=azure_rules(request, expiries)),), commands=(create,)

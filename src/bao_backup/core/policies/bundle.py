@@ -16,20 +16,22 @@ _END = "END"
 
 #: Placeholders that only the reader can fill in: placeholder -> its meaning.
 BLANKS = {
-    "<ISSUER>": "the URL of the issuer of the runs' tokens: "
-    "kubectl get --raw /.well-known/openid-configuration | jq -r .issuer (or give --issuer)",
-    "<ISSUER-HOST>": "the URL of the issuer of the runs' tokens, without https:// (or give --issuer)",
-    "<ACCOUNT>": "the number of the AWS account",
+    "<ISSUER>": (
+        "the issuer URL of the runs' tokens: kubectl get --raw /.well-known/openid-configuration | jq -r "
+        ".issuer (or pass --issuer)"
+    ),
+    "<ISSUER-HOST>": "the issuer URL of the runs' tokens, without https:// (or pass --issuer)",
+    "<ACCOUNT>": "the AWS account ID",
     "<ROLE>": "the IAM role of the runs",
-    "<USER>": "the user whose keys the runs have",
+    "<USER>": "the user whose access keys the runs use",
     "<EKS-CLUSTER>": "the name of the EKS cluster",
     "<ALIAS>": "the alias of the server in mc (mc alias list)",
-    "<PROJECT>": "the id of the Google Cloud project",
-    "<SERVICE-ACCOUNT>": "the e-mail address of the runs' Google service account",
-    "<SUBSCRIPTION>": "the id of the Azure subscription",
+    "<PROJECT>": "the Google Cloud project ID",
+    "<SERVICE-ACCOUNT>": "the email address of the runs' Google service account",
+    "<SUBSCRIPTION>": "the Azure subscription ID",
     "<RESOURCE-GROUP>": "the resource group of the storage account",
     "<STORAGE-ACCOUNT>": "the name of the storage account",
-    "<PRINCIPAL>": "the object id of the runs' identity: az identity show --query principalId",
+    "<PRINCIPAL>": "the object ID of the runs' identity: az identity show --query principalId",
     "<IDENTITY>": "the name of the runs' managed identity",
 }
 

@@ -21,20 +21,20 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     hand_over = command("install", "-d", "-o", USER, "-g", USER, "-m", mode, path)
     notes = [
         (
-            "New folders get the mode 0750 and files 0640, reduced by the umask. They belong to the user "
-            "who made the backup; root gives them to the folder's owner. Members of the group can read them, "
-            "which is enough to verify, list and download."
+            "New folders get mode 0750 and files 0640, reduced by the umask. They are owned by the "
+            "user who took the backup, or by the folder's owner if that user is root. Members of the "
+            "group can read them, which is enough to verify, list and download."
         ),
         (
-            f"On Kubernetes, runs have the user and group {POD_USER}. Kubernetes gives them the volume "
-            "(fsGroup), if its type supports that."
+            f"On Kubernetes, runs use the user and group ID {POD_USER}. Kubernetes gives that group "
+            "access to the volume (fsGroup), if the volume type supports it."
         ),
     ]
     if request.purpose is Purpose.VERIFY:
-        notes.append("verify only writes receipts and results if it runs as that user.")
+        notes.append("verify writes receipts and results only if it runs as that user.")
     why = (
-        "The folder belongs to the user who makes backups, and nobody else may write there. Run as root, "
-        f"this gives it to the service's user, {USER}, if that user exists."
+        "Create the folder, writable only by the user who takes backups. When run as root, this makes the "
+        f"service user, {USER}, the owner, if that user exists."
     )
     return PolicyBundle(
         subject="store",

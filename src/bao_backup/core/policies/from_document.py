@@ -26,7 +26,7 @@ def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Ac
     """
     backup, metadata = document.spec.backup, document.metadata
     if backup is None:
-        problem = Problem("spec.backup", "expected it, to know where backups go")
+        problem = Problem("spec.backup", "expected this field, which says where backups are stored")
         raise DocumentError(f"read the document {metadata.namespace}/{metadata.name}", [problem])
     target, oidc, retention = backup.target, document.spec.self_init.oidc, backup.run_policy
     if purpose is Purpose.PRUNE:
@@ -102,7 +102,7 @@ def request_of_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) 
 
 
 def _without_copies(namespace: str, name: str) -> DocumentError:
-    problem = Problem("spec.backup.copy", "expected it, to know where copies go")
+    problem = Problem("spec.backup.copy", "expected this field, which says where copies are stored")
     return DocumentError(f"read the document {namespace}/{name}", [problem])
 
 

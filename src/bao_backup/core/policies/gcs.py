@@ -88,7 +88,7 @@ def _roles(request: PolicyRequest) -> PolicyStep:
 
     what = f"bao-backup, {request.purpose}"
     return PolicyStep(
-        why="Roles with only these permissions.",
+        why="Create roles with only the required permissions.",
         commands=(
             *(
                 create(_role(request, word and f"_{word}"), f"{what}, {word}" if word else what, allowed)
@@ -114,9 +114,12 @@ def _bindings(request: PolicyRequest) -> PolicyStep:
             *("--role", f"projects/{_project(request)}/roles/{role}", bound),
         )
 
-    why = "The first role is for objects below the prefix, the second for listing the bucket."
+    why = "Bind the roles: the first for objects under the prefix, the second for listing the bucket."
     if len(conditions) > 1:
-        why = "The first role is for objects below the prefix, the last for listing, the rest for some names."
+        why = (
+            "Bind the roles: the first for objects under the prefix, the last for listing the bucket, and "
+            "the others for specific object names."
+        )
     return PolicyStep(
         why=why,
         files=tuple(
@@ -150,8 +153,8 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
         *("--member", f"serviceAccount:{project}.svc.id.goog[{request.namespace}/{request.account}]"),
     )
     why = (
-        "On GKE, pods of this ServiceAccount can use the service account. "
-        f"target.workloadIdentity.serviceAccountAnnotations names it as {GKE_ACCOUNT}."
+        "On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as "
+        f"{GKE_ACCOUNT} in target.workloadIdentity.serviceAccountAnnotations."
     )
     return (PolicyStep(why=why, commands=(binding,)),)
 
@@ -159,23 +162,25 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = [
         (
-            "Conditions need uniform bucket-level access. The permission to list shows the names in the "
-            "whole bucket, because Google checks it at the bucket. To prevent that, give each cluster "
-            "its own bucket."
+            "Conditions require uniform bucket-level access. The list permission exposes all object "
+            "names in the bucket, because Google checks it at the bucket level. To prevent that, give "
+            "each cluster its own bucket."
         ),
     ]
     if request.target.kms_key:
         found.append(
-            "The key is used by Cloud Storage's own account, not by runs: gcloud storage service-agent "
-            f"--authorize-cmek {request.target.kms_key}"
+            "The KMS key is used by the Cloud Storage service agent, not by runs: gcloud storage "
+            f"service-agent --authorize-cmek {request.target.kms_key}"
         )
     if request.purpose is Purpose.BACKUP:
         found.append(
-            "storage.objects.delete is for the retention, and to replace the object of an earlier start of "
-            "the same run."
+            "storage.objects.delete is needed for retention, and to replace the object from an earlier "
+            "attempt of the same run."
         )
     if request.purpose is Purpose.COPY:
-        found.append("storage.objects.delete is to replace a damaged copy, and to repeat unpin and accept.")
+        found.append(
+            "storage.objects.delete is needed to replace a damaged copy, and to replicate unpin and accept."
+        )
     if request.purpose is Purpose.RESTORE:
         found.append("storage.objects.create is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:
@@ -185,8 +190,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         )
     if request.purpose is Purpose.VERIFY:
         found.append(
-            "Create is for receipts and the results of checks, and delete for records of damage. Leave these "
-            "roles out to only list, show and download."
+            "The create permission is for receipts and check results, and delete is for damage records. "
+            "Omit these roles if you only need list, show and download."
         )
     return tuple(found)
 
@@ -234,7 +239,10 @@ def gcs_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple
             f"--lifecycle-file={JSON}",
         )
     )
-    why = "The rules of the bucket. This replaces all existing rules: add those that you want to keep."
+    why = (
+        "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to "
+        "keep."
+    )
     return (PolicyStep(why=why, files=(File(name=JSON, content=gcs_rules(expiries)),), commands=(update,)),)
 
 

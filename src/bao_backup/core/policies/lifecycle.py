@@ -38,7 +38,7 @@ def lifecycle_bundle(request: PolicyRequest) -> PolicyBundle:
 def plan(request: PolicyRequest) -> tuple[tuple[Expiry, ...], tuple[str, ...]]:
     """The parts of the retention policy that rules can express, and notes on the other parts."""
     if request.retention is None:
-        return (), ("There is no retention policy: everything is kept, and no rule expires anything.",)
+        return (), ("There is no retention policy: all backups are kept, and no lifecycle rule expires any.",)
     expiries: list[Expiry] = []
     unsaid: list[str] = []
     classes: list[tuple[str, str, ClassPolicy]] = [("", CENTURY, request.retention)]
@@ -67,15 +67,22 @@ def _unsaid(policy: ClassPolicy, whose: str) -> Iterator[str]:
         names = ", ".join(f"keep{name.capitalize()} {count}" for name, count, _ in policy.keep_rules)
         beside = f" and maxAge {format_duration(policy.max_age)}" if policy.max_age else ""
         yield (
-            f"No rule can express {names}{beside}: a rule by age would delete backups that these keep. So "
-            f"there is none for {whose}, and runs or bao-backup prune must apply the retention."
+            f"Lifecycle rules cannot express {names}{beside}: an age-based rule would delete backups "
+            f"that these settings keep. There is therefore no rule for {whose}; runs or bao-backup "
+            "prune must apply retention."
         )
     if policy.max_count:
-        yield f"No rule can express maxCount {policy.max_count} for {whose}: rules do not count."
+        yield (
+            f"Lifecycle rules cannot express maxCount {policy.max_count} for {whose}, because they do not "
+            "count objects."
+        )
     if policy.max_age is not None and not policy.keep_rules and policy.min_keep > 1:
-        yield f"No rule can express minKeep {policy.min_keep} for {whose}."
+        yield f"Lifecycle rules cannot express minKeep {policy.min_keep} for {whose}."
     if policy.max_age is not None and policy.max_age.total_seconds() % _DAY:
-        yield f"Rules only support whole days: maxAge {format_duration(policy.max_age)} is rounded up."
+        yield (
+            f"Lifecycle rules support only whole days, so maxAge {format_duration(policy.max_age)} is "
+            "rounded up."
+        )
 
 
 def _notes(
@@ -83,20 +90,21 @@ def _notes(
 ) -> Iterator[str]:
     facts = request.target.provider.facts
     if not facts.remote:
-        yield "A folder has no lifecycle rules: runs and bao-backup prune apply the retention."
+        yield "Folders have no lifecycle rules: runs and bao-backup prune apply retention."
         return
     if expiries:
         yield (
-            "WARNING: a rule may delete the last good backups, if backups fail for as long as maxAge. The "
-            "retention of bao-backup never does. Prefer it, and let rules expire objects later."
+            "WARNING: a lifecycle rule can delete the last good backups if backups keep failing for as "
+            "long as maxAge. bao-backup's own retention never does. Prefer it, and set the rules to "
+            "expire objects later."
         )
         yield _about_pins(request, tagged=expiries[0].tagged)
         yield (
-            "If the bucket keeps versions, expired objects stay as old versions. Another rule must delete "
-            "those."
+            "If the bucket is versioned, expired objects remain as noncurrent versions. Add another "
+            "rule to delete those."
         )
     if not facts.traits.sweeps:
-        yield "The uploads of killed runs are invisible, and the store removes them after a week."
+        yield "Unfinished uploads from killed runs are not visible, and the store removes them after a week."
     elif not steps:
         yield "There is nothing to configure."
 
@@ -104,15 +112,16 @@ def _notes(
 def _about_pins(request: PolicyRequest, *, tagged: bool) -> str:
     if tagged:
         return (
-            f"The rule spares pinned backups: bao-backup pin changes their tag {EXPIRY_TAG}, and needs the "
-            "permissions to read and write tags. Backups from before you set the tag do not expire."
+            f"The rule skips pinned backups: bao-backup pin changes their {EXPIRY_TAG} tag, which requires "
+            "permission to read and write tags. Backups taken before you configured the tag do not expire."
         )
     if "tags" in request.target.provider.facts.lacks:
         return (
-            "WARNING: the rule also deletes backups that are pinned with --until. Without an end, bao-backup "
-            "pin sets a temporary hold, which the rule respects. That needs the right storage.objects.update."
+            "WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end "
+            "date, bao-backup pin sets a temporary hold, which the rule respects. That requires the "
+            "storage.objects.update permission."
         )
     return (
-        f'WARNING: the rule also deletes pinned backups. To spare them, add {EXPIRY_TAG}: "{EXPIRES}" to '
-        "spec.backup.target.tags, and print the policies again."
+        f'WARNING: the rule also deletes pinned backups. To protect them, add {EXPIRY_TAG}: "{EXPIRES}" '
+        "to spec.backup.target.tags, and print the policies again."
     )

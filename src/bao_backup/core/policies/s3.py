@@ -64,7 +64,13 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
             *("aws", "iam", "put-user-policy", "--user-name", "<USER>"),
             *("--policy-name", request.label, "--policy-document", f"file://{POLICY}"),
         )
-        return (PolicyStep(why="What the user with the keys may do.", files=(policy,), commands=(attach,)),)
+        return (
+            PolicyStep(
+                why="Attach the policy to the user who owns the access keys.",
+                files=(policy,),
+                commands=(attach,),
+            ),
+        )
     role = role_arn(request).rpartition("/")[2] or "<ROLE>"
     attach = command(
         *("aws", "iam", "put-role-policy", "--role-name", role),
@@ -72,7 +78,7 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     )
     return (
         _role_step(request, role),
-        PolicyStep(why="What the role may do.", files=(policy,), commands=(attach,)),
+        PolicyStep(why="Attach the policy to the role.", files=(policy,), commands=(attach,)),
     )
 
 
@@ -87,16 +93,16 @@ def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
     )
     file = File(name=TRUST, content=trust)
     if by_web and request.beside:
-        why = "Who may assume the role: the ServiceAccount of restores, and that of backups."
+        why = "Allow the ServiceAccounts for restores and for backups to assume the role."
         update = command(
             *("aws", "iam", "update-assume-role-policy", "--role-name", role),
             *("--policy-document", f"file://{TRUST}"),
         )
         return PolicyStep(why=why, files=(file,), commands=(update,))
     if by_web:
-        why = "Who may assume the role: this ServiceAccount, with the token that its pods have for AWS."
+        why = "Allow this ServiceAccount to assume the role, using the AWS token of its pods."
         return PolicyStep(why=why, files=(file,), commands=(create,))
-    why = "Who may assume the role, with EKS Pod Identity: pods of this ServiceAccount."
+    why = "Allow pods of this ServiceAccount to assume the role through EKS Pod Identity."
     arn = f"arn:{partition(request)}:iam::{_account(request)}:role/{role}"
     associate = command(
         *("aws", "eks", "create-pod-identity-association", "--cluster-name", "<EKS-CLUSTER>"),
@@ -110,13 +116,13 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     create = command("mc", "admin", "policy", "create", "<ALIAS>", request.label, POLICY)
     if request.target.role_arn:
         why = (
-            "What the role may do. MinIO gets the policies of the role, separated by commas, together with "
-            f"the issuer: MINIO_IDENTITY_OPENID_ROLE_POLICY={request.label}, "
+            "Create the role's policy. In MinIO, a role's policies are a comma-separated list that is "
+            f"configured with the issuer: MINIO_IDENTITY_OPENID_ROLE_POLICY={request.label}, "
             f"MINIO_IDENTITY_OPENID_CLIENT_ID={AUDIENCE}."
         )
         return (PolicyStep(why=why, files=(policy,), commands=(create,)),)
     attach = command("mc", "admin", "policy", "attach", "<ALIAS>", request.label, "--user", "<USER>")
-    why = "What the user with the keys may do."
+    why = "Attach the policy to the user who owns the access keys."
     return (PolicyStep(why=why, files=(policy,), commands=(create, attach)),)
 
 
@@ -124,45 +130,47 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = []
     if request.purpose is Purpose.BACKUP and not request.drops:
         found.append(
-            "There is no retention policy, so the runs may not delete anything. If an uploaded backup is "
-            "found to be damaged, it is reported, and stays without a receipt."
+            "There is no retention policy, so runs get no delete permission. If an uploaded backup turns "
+            "out to be damaged, it is reported and left without a receipt."
         )
     if request.purpose is Purpose.RESTORE:
         found.append(
-            "The permissions to write are for the safety backup. With safetyBackup: false, s3:GetObject and "
+            "The write permissions are for the safety backup. With safetyBackup: false, s3:GetObject and "
             "s3:ListBucket are enough."
         )
     if request.purpose is Purpose.VERIFY:
         found.append(
-            "Receipts is for missing receipts and the results of checks. Holds deletes the record of damage "
-            "that a check ruled out. Remove both statements to only list, show and download."
+            "The Receipts statement allows writing missing receipts and check results. The Holds "
+            "statement allows deleting a damage record that a check has disproved. Remove both statements "
+            "if you only need list, show and download."
         )
     if request.purpose is Purpose.PRUNE:
         found.append(
-            "The permission to write is for small objects: one shows the store's clock, the others are the "
-            "receipts of backups that the store did not delete."
+            "The write permission is for small objects: one that is used to read the store's clock, and "
+            "the receipts of backups that the store did not delete."
         )
     by_place = not role_arn(request) and not request.keys and request.purpose is not Purpose.VERIFY
     if is_amazon(request) and by_place:
-        found.append("The role of a machine or an ECS task needs the same policy, but another trust policy.")
+        found.append("An instance role or ECS task role needs the same policy, but a different trust policy.")
     if request.target.kms_key and is_amazon(request):
-        found.append("The key's own policy must allow access by IAM policies, or name the role.")
+        found.append("The KMS key policy must allow access through IAM policies, or name the role.")
     elif is_amazon(request) and not (request.target.s3 and request.target.s3.sse is Encryption.AES256):
         found.append(
-            "If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and "
-            "kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them."
+            "If the bucket's default encryption uses a customer managed KMS key, you also need "
+            "kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them "
+            "in this policy."
         )
     if not is_amazon(request):
         found.append(
-            "The commands are for MinIO. Other stores with IAM policies accept the same document, see their "
-            "documentation. If such a store denies access to missing objects, as Ceph did until 2026, "
-            "remove the condition of the statement List."
+            "The commands are for MinIO. Other stores with IAM policies accept the same policy document; "
+            "see their documentation. If such a store denies access to missing objects, as Ceph did until "
+            "2026, remove the condition from the List statement."
         )
         if any(mark in request.prefix for mark in "*?"):
             found.append("MinIO treats * and ? in the prefix as wildcards.")
     elif any(ord(character) > 0xFF for character in request.prefix):
         found.append(
-            "An AWS policy cannot contain all characters of the prefix. ? replaces them, and "
+            "The prefix has characters that an AWS policy cannot contain. They are replaced with ?, which "
             "matches any character."
         )
     return tuple(found)

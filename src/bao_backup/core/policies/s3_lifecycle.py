@@ -70,7 +70,10 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[
             *("aws", "s3api", "put-bucket-lifecycle-configuration", "--bucket", bucket),
             *("--lifecycle-configuration", f"file://{JSON}"),
         )
-        why = "The rules of the bucket. This replaces all existing rules: add those that you want to keep."
+        why = (
+            "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want "
+            "to keep."
+        )
         return (PolicyStep(why=why, files=(File(name=JSON, content={"Rules": rules}),), commands=(put,)),)
     expiry = f"stale_uploads_expiry={24 * abandoned_after(request)}h"
     stale = command("mc", "admin", "config", "set", "<ALIAS>", "api", expiry)
@@ -79,11 +82,14 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[
         files = (File(name=JSON, content={"Rules": rules}), File(name=XML, content=s3_xml(rules)))
         put = command("mc", "ilm", "rule", "import", f"<ALIAS>/{bucket}") + f" < {JSON}"
         why = (
-            "The rules of the bucket, for MinIO's client; the same as XML, for others. This replaces all "
-            "that it has: add those that are to stay."
+            "Set the bucket's lifecycle rules with the MinIO client; the XML file has the same rules for "
+            "other stores. This replaces all existing rules, so add any that you want to keep."
         )
         steps.append(PolicyStep(why=why, files=files, commands=(put,)))
-    why = "Abandoned uploads: MinIO has no rule for them, and removes them by itself, after a day by default."
+    why = (
+        "MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day "
+        "by default."
+    )
     return (*steps, PolicyStep(why=why, commands=(stale,)))
 
 

@@ -26,26 +26,26 @@ CAPABILITIES = "sys/capabilities-self"
 _VAULT_AS_BAO = 'command -v bao > /dev/null || bao() { vault "$@"; }'
 
 _WHY = {
-    SNAPSHOT: "A snapshot of the whole cluster: read to back up, update to restore.",
-    FORCE: "A restore with other unseal keys, with force: true.",
-    REVOKE: "Revokes the token at the end.",
+    SNAPSHOT: "Snapshots of the whole cluster: read is for backups, update is for restores.",
+    FORCE: "Restores a backup that has different unseal keys (force: true).",
+    REVOKE: "Revokes the token when the run ends.",
     LOOKUP: "Reads when the token expires, and whether it is still valid after a restore.",
-    RENEW: "Renews a periodic token at each run, so that it does not expire.",
-    MARKER: "Writes a marker that only other data lacks: it shows whether a restore happened.",
-    MEMBERS: "Reads the number of nodes, to show what is overwritten.",
-    CAPABILITIES: "Reads the permissions of the token before anything begins.",
+    RENEW: "Renews a periodic token on each run, so that it does not expire.",
+    MARKER: "Writes a marker that a restore erases, to detect whether the restore happened.",
+    MEMBERS: "Reads the number of nodes, to show what will be overwritten.",
+    CAPABILITIES: "Checks the token's permissions before starting.",
 }
 
 
 def server_bundle(request: PolicyRequest) -> PolicyBundle:
     """The policy, followed by the steps for the document's login method."""
     if request.purpose in {Purpose.VERIFY, Purpose.PRUNE, Purpose.COPY}:
-        note = "Nothing is needed: verify, list, show, download, prune and copy never ask the server."
+        note = "No policy is needed: verify, list, show, download, prune and copy never contact the server."
         return PolicyBundle(subject="server", about=request.where, notes=(note,))
     policy = policy_name(request)
     file = File(name=f"{policy}.hcl", content=to_hcl(rules(request)))
     write = command("bao", "policy", "write", policy, file.name)
-    first = PolicyStep(why="The policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
+    first = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
     login = login_steps(request, policy) if request.auth else ()
     return PolicyBundle(subject="server", about=request.where, steps=(first, *login), notes=_notes(request))
 
@@ -90,36 +90,36 @@ def to_hcl(rules_: Mapping[str, Sequence[str]]) -> str:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     found = [
         (
-            "Run this in the root namespace, with permission to write policies and roles. Where bao is "
+            "Run this in the root namespace, with permission to write policies and roles. If bao is "
             "not installed, the commands use vault."
         ),
         (
-            "The policy default is not needed: this policy contains the needed parts of it, and tokens are "
-            "created without default. Anyone who can read a snapshot and has the unseal keys can read all "
-            "secrets."
+            "The default policy is not needed: this policy includes the required parts of it, and "
+            "tokens are created without it. Anyone who can read a snapshot and has the unseal keys can "
+            "read all secrets."
         ),
     ]
     if request.purpose is Purpose.RESTORE:
         found.append(
-            "The permission to read is for the safety backup, and to compare the server with the backup "
-            "afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody "
-            "permanently: anyone who can restore can replace every policy of the server."
+            "The read permission is for the safety backup, and for comparing the server with the backup "
+            "afterwards. Without it, the outcome may remain unknown. Do not give this role to anyone "
+            "permanently: anyone who can restore can replace every policy on the server."
         )
         found.append(
-            "secrets restore needs other permissions, which its --help lists. To restore an auth method "
-            "with its restrictions, they include identity/entity-alias, identity/group-alias, "
+            "secrets restore needs different permissions, which its --help lists. To restore an auth "
+            "method with its restrictions, they include identity/entity-alias, identity/group-alias, "
             "identity/mfa/login-enforcement and sys/quotas."
         )
         if request.auth is not None and not request.auth.role:
             found.append(
-                "The document names no role for restores, so name this login in the OpenBaoRestore, or log "
-                "in and give the token to restore --token-file. restore --kubernetes needs a role: set "
-                "spec.restore.jwtAuthRole, and print this again."
+                "The document has no role for restores, so configure this login in the OpenBaoRestore, or "
+                "log in and pass the token to restore --token-file. restore --kubernetes requires a role: "
+                "set spec.restore.jwtAuthRole, and print this policy again."
             )
         if not request.force:
-            found.append(f"A restore with force: true needs {FORCE}, too (--force prints it).")
+            found.append(f"A restore with force: true also needs {FORCE} (use --force to include it).")
     if request.auth is None:
-        found.append("The document names no login, so no role is printed.")
+        found.append("The document configures no login, so no role is printed.")
     elif request.auth.method is AuthMethod.TOKEN:
-        found.append("A configured token is never revoked, so it needs no permission for that.")
+        found.append("A configured token is never revoked, so it needs no revoke permission.")
     return tuple(found)

@@ -47,7 +47,7 @@ def _jwt(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
     return (
         _mount(auth, command("bao", "write", f"auth/{mount}/config", *trust)),
         PolicyStep(
-            why="The role: only for tokens with this subject and this audience.",
+            why="Create the role, restricted to tokens with this subject and audience.",
             commands=(role,),
         ),
     )
@@ -62,9 +62,9 @@ def _kubernetes(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Policy
         *(f"bound_service_account_namespaces={request.namespace}", *_token_parameters(request, policy)),
     )
     why = (
-        "The role: only for this ServiceAccount. The server asks the API server about each token, so its "
-        "own ServiceAccount needs the ClusterRole system:auth-delegator. A server outside of Kubernetes "
-        "needs kubernetes_ca_cert and token_reviewer_jwt in its config."
+        "Create the role, restricted to this ServiceAccount. The server validates each token with the API "
+        "server, so its own ServiceAccount needs the system:auth-delegator ClusterRole. A server outside "
+        "Kubernetes needs kubernetes_ca_cert and token_reviewer_jwt in its config."
     )
     return _mount(auth, config), PolicyStep(why=why, commands=(role,))
 
@@ -79,9 +79,11 @@ def _approle(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicySte
     )
     return (
         _mount(auth),
-        PolicyStep(why="The role.", commands=(write,)),
+        PolicyStep(why="Create the role.", commands=(write,)),
         PolicyStep(
-            why=f"The credentials of the run: the files of {_secret_of(request)}. Remove them afterwards.",
+            why=(
+                f"Write the credentials to files. Store them in {_secret_of(request)}, then delete the files."
+            ),
             commands=credentials,
         ),
     )
@@ -96,7 +98,10 @@ def _userpass(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicySt
         "head -c 32 /dev/urandom | base64 | tr -d '\\n' > password",
         command("bao", "write", path, "password=@password", *_token_parameters(request, policy)),
     )
-    why = f"The user, with a random password, as the files of {_secret_of(request)}. Remove them afterwards."
+    why = (
+        f"Create the user with a random password. Store both files in {_secret_of(request)}, then delete "
+        "the files."
+    )
     return _mount(auth), PolicyStep(why=why, commands=commands)
 
 
@@ -104,10 +109,7 @@ def _ldap(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, 
     user = auth.role or policy
     config = command("bao", "write", f"auth/{auth.mount}/config", "url=<LDAP_URL>", "userdn=<USER_DN>")
     grant = command("bao", "write", f"auth/{auth.mount}/users/{user}", f"policies={policy}")
-    why = (
-        "The policy, for this user of the directory. Its name and password are the files of "
-        f"{_secret_of(request)}."
-    )
+    why = f"Assign the policy to this LDAP user. Store the username and password in {_secret_of(request)}."
     return _mount(auth, config), PolicyStep(why=why, commands=(grant,))
 
 
@@ -117,8 +119,9 @@ def _cert(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, 
         *("allowed_common_names=<COMMON_NAME>", *_token_parameters(request, policy)),
     )
     why = (
-        "The role: only for certificates of this CA with this common name, so that a renewed one works, too. "
-        f"Certificate and key are the files tls.crt and tls.key of {_secret_of(request)}."
+        "Create the role, restricted to certificates from this CA with this common name, so that renewed "
+        "certificates also work. Store the certificate and key as tls.crt and tls.key in "
+        f"{_secret_of(request)}."
     )
     return _mount(auth), PolicyStep(why=why, commands=(role,))
 
@@ -135,8 +138,8 @@ def _aws(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
         *_token_parameters(request, policy),
     )
     why = (
-        "The role: only for this role of AWS. To look it up, the server needs the right iam:GetRole, or "
-        "resolve_aws_unique_ids=false here."
+        "Create the role, restricted to this IAM role. To look it up, the server needs the iam:GetRole "
+        "permission; otherwise add resolve_aws_unique_ids=false here."
     )
     return _mount(auth, *config), PolicyStep(why=why, commands=(role,))
 
@@ -149,7 +152,10 @@ def _azure(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
         *("bao", "write", f"auth/{auth.mount}/role/{auth.role or policy}"),
         *("bound_service_principal_ids=<OBJECT_ID>", *_token_parameters(request, policy)),
     )
-    why = "The role: only for this managed identity or application, by its object id in Microsoft Entra ID."
+    why = (
+        "Create the role, restricted to this managed identity or application by its object ID in Microsoft "
+        "Entra ID."
+    )
     return _mount(auth, config), PolicyStep(why=why, commands=(role,))
 
 
@@ -159,8 +165,8 @@ def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
         *("bound_service_accounts=<SERVICE_ACCOUNT>", *_token_parameters(request, policy)),
     )
     why = (
-        "The role: only for this service account of Google Cloud. To look it up, the server needs the right "
-        "iam.serviceAccounts.get."
+        "Create the role, restricted to this Google Cloud service account. To look it up, the server needs "
+        "the iam.serviceAccounts.get permission."
     )
     return _mount(auth), PolicyStep(why=why, commands=(role,))
 
@@ -173,14 +179,16 @@ def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
     )
     if request.purpose is Purpose.RESTORE:
         why = (
-            "A token that can overwrite the cluster, valid for 32 days. Create it when you need it, and "
-            "revoke it afterwards. Give the file to restore --token-file, or name a Secret of its own in "
-            "spec.tokenSecretRef of the OpenBaoRestore. Backups keep their own token."
+            "Create a token that can overwrite the cluster, valid for 32 days. Do this only when you need "
+            "it, and revoke it afterwards. Pass the file to restore --token-file, or store it in a "
+            "separate Secret and set spec.tokenSecretRef in the OpenBaoRestore. Backups keep their own "
+            "token."
         )
         return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
     why = (
-        f"A token. Move the file into the run's Secret: on a machine, to secrets/{auth.secret or 'NAME'}/. "
-        "Each backup renews it, so it expires only after 32 days without one."
+        "Create a token. Move the file into the run's Secret, which on a machine is the folder "
+        f"secrets/{auth.secret or 'NAME'}/. Each backup renews the token, so it expires only after 32 days "
+        "without a backup."
     )
     return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
 
@@ -188,7 +196,7 @@ def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
 def _secret_of(request: PolicyRequest) -> str:
     """Where credentials belong. Those of a restore must never replace those of the backups."""
     if request.purpose is Purpose.RESTORE:
-        return "a Secret of the restore's own, never that of the backups"
+        return "a separate Secret for restores (never the one for backups)"
     return "the run's Secret"
 
 
@@ -196,7 +204,7 @@ def _mount(auth: Auth, *configure: str) -> PolicyStep:
     enable = command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
     # A method that exists may serve other logins, so its configuration must not be replaced.
     is_missing = f"! {command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
-    why = "The auth method, unless it is enabled already."
+    why = "Enable the auth method, unless it is already enabled."
     return PolicyStep(why=why, commands=(only_if(is_missing, enable, *configure),))
 
 

@@ -15,7 +15,7 @@ from bao_backup.core.storage.settings import KNOWN_CREDENTIALS
 #: Stands among the credentials of a file that names its store, too. No variable has this name.
 NAMES_ENDPOINT = "the file's endpoint"
 
-_FORMS = "give lines of NAME=VALUE, an AWS credentials file, or a folder with a file for each credential"
+_FORMS = "use NAME=VALUE lines, an AWS credentials file, or a folder with one file for each credential"
 _SECTION = re.compile(r"\[\s*(?:profile\s+)?([^\]]+?)\s*\](?:\s*[#;].*)?")
 _ENDPOINTS = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "ENDPOINT_URL")
 _NAMES = {name.upper(): name for name in KNOWN_CREDENTIALS} | dict.fromkeys(_ENDPOINTS, NAMES_ENDPOINT)
@@ -34,7 +34,7 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
     """
     if text.lstrip().startswith("{"):
         if not re.search(r'"type"\s*:', text):
-            raise ConfigurationError(doing, "it is JSON, but no key of Google Cloud", hint=_FORMS)
+            raise ConfigurationError(doing, "the file is JSON, but not a Google Cloud key", hint=_FORMS)
         return {"credentials.json": text}
     if table := re.fullmatch(r"Access key ID,Secret access key\n([^,\n]+),([^,\n]+)", text.strip()):
         return {"accessKeyId": table[1], "secretAccessKey": table[2]}
@@ -52,8 +52,10 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
         return _values_of(sections.get("", ()), doing)
     lines = sections[_choose(profile, [name for name in sections if name], doing)]
     if any(each.name == "role_arn" for _, each in lines):
-        hint = "leave --credentials out, and name the profile in AWS_PROFILE"
-        raise ConfigurationError(doing, "the profile assumes a role, and only keys are read here", hint=hint)
+        hint = "remove --credentials, and set AWS_PROFILE to the profile"
+        raise ConfigurationError(
+            doing, "the profile assumes a role, but only static keys are supported in this file", hint=hint
+        )
     return _values_of([*sections.get("", ()), *lines], doing)
 
 
@@ -71,8 +73,8 @@ def _assignments(line: str, number: int, doing: str, *, in_profile: bool) -> lis
 def _choose(profile: str, names: list[str], doing: str) -> str:
     wanted = profile or (names[0] if len(names) == 1 else "default")
     if wanted not in names:
-        why = f"it has no profile {wanted}, only {', '.join(names[:10])}"
-        raise ConfigurationError(doing, why, hint="name one of them in AWS_PROFILE")
+        why = f"the profile {wanted} was not found, only {', '.join(names[:10])}"
+        raise ConfigurationError(doing, why, hint="set AWS_PROFILE to one of them")
     return wanted
 
 
@@ -88,8 +90,12 @@ def _values_of(lines: Iterable[_Line], doing: str) -> dict[str, str]:
         if refers:
             why = f"{written} in line {number} refers to a variable or a command"
             raise ConfigurationError(
-                doing, why, hint="write the value itself, or load the file in your shell"
+                doing, why, hint="use the literal value, or source the file in your shell"
             )
         if values.setdefault(name, value) != value:
-            raise ConfigurationError(doing, f"line {number} gives {written} a second value", hint="keep one")
+            raise ConfigurationError(
+                doing,
+                f"line {number} sets {written} again, to a different value",
+                hint="keep only one of the lines",
+            )
     return values

@@ -56,7 +56,7 @@ class ExpiryRule(Value, frozen=True, kw_only=True):
         named = f"the rule {self.id}" if self.id else "a rule"
         objects = "some objects" if self.conditional else "objects"
         does = f"moves {objects} to {self.archive}" if self.archive else f"removes {objects}"
-        when = f"by the date {self.date}" if self.date else f"after {count_in_words(self.days, 'day')}"
+        when = f"starting on {self.date}" if self.date else f"after {count_in_words(self.days, 'day')}"
         return f"{named} {does} {when}"
 
 

@@ -65,8 +65,8 @@ def find_credentials(given: Mapping[str, str]) -> dict[str, str]:
             if value != found[name] and other != "AWS_DEFAULT_REGION":
                 raise ConfigurationError(
                     "read the storage credentials",
-                    f"{first} and {other} are both given and differ",
-                    hint="keep one of them",
+                    f"{first} and {other} are set to different values",
+                    hint="keep only one of them",
                 )
     return found
 
@@ -80,7 +80,9 @@ def check_key(key: str) -> str:
     why = _fault_of(key)
     if why:
         raise ConfigurationError(
-            f"use the object key {key!r}", why, hint="keys are relative: folders and a name, with slashes"
+            f"use the object key {key!r}",
+            why,
+            hint="a key is a relative path: folders and a name, separated by slashes",
         )
     return key
 
@@ -90,7 +92,7 @@ def check_kept(key: str, refuses: str) -> str:
     if refuses and re.search(refuses, key):
         raise ConfigurationError(
             f"use the object key {key!r}",
-            "this store would change its name",
+            "this store would alter the key",
             hint="change spec.backup.target.pathPrefix",
         )
     return check_key(key)
@@ -104,14 +106,14 @@ def check_prefix(prefix: str) -> str:
 
 def _fault_of(key: str) -> str:
     if not key:
-        return "it is empty"
+        return "the key is empty"
     if any(ord(c) < 32 or 0x7F <= ord(c) < 0xA0 or 0xD800 <= ord(c) < 0xE000 for c in key):
-        return "it holds a control character or half a character"
+        return "the key contains a control character or invalid Unicode"
     if len(key.encode()) > MAX_KEY_BYTES:
-        return f"it is longer than {MAX_KEY_BYTES} bytes"
+        return f"the key is longer than {MAX_KEY_BYTES} bytes"
     for segment in key.split("/"):
         if segment in ("", ".", ".."):
-            return 'it starts or ends with a slash, or has an empty, "." or ".." part'
+            return 'the key starts or ends with a slash, or has an empty, "." or ".." segment'
         if len(segment.encode()) > MAX_SEGMENT_BYTES:
-            return f"a part of it is longer than {MAX_SEGMENT_BYTES} bytes"
+            return f"a segment of the key is longer than {MAX_SEGMENT_BYTES} bytes"
     return ""

@@ -33,7 +33,7 @@ def try_identities(
     """The lines for the identities of the context. `other_targets` has the recipients of each."""
     keys = _newest_and_oldest(listed)
     if not recipients and not keys:
-        yield skipped("identity", "this target has no recipients, and no encrypted backup was seen")
+        yield skipped("identity", "this target has no recipients, and no encrypted backup was found")
         return
     try:
         beginnings = {key: _beginning_of(listed[0], key) for key in keys} if listed else {}
@@ -80,15 +80,15 @@ def try_drill_identities(
     """The line for the identities of a manager's drills. Raises IdentityError and StorageError."""
     doing, hint = (
         "drill encrypted backups",
-        "put a recipient's private key into the Secret of identitySecretRef",
+        "put a recipient's private key in the Secret that identitySecretRef names",
     )
     if recipients and not can_decrypt(identities, recipients):
-        raise none_fits(doing, "no identity of the drills belongs to a recipient", identities, hint)
+        raise none_fits(doing, "no drill identity matches a recipient", identities, hint)
     for key in _newest_and_oldest(listed)[:1]:
         beginning = _beginning_of(listed[0], key) if listed else b""
         if not any(_opens(identity, beginning) for identity in as_identities(identities)):
-            raise none_fits(doing, f"no identity of the drills decrypts {key}", identities, hint)
-    return passed("drill identity", "the identities of the drills decrypt the target's backups")
+            raise none_fits(doing, f"no drill identity decrypts {key}", identities, hint)
+    return passed("drill identity", "the drill identities decrypt the target's backups")
 
 
 def _newest_and_oldest(listed: Listed) -> list[str]:

@@ -134,7 +134,7 @@ class CheckFlow:
         try:
             found = find_unmanaged(store, prefix, backups, self._server.cluster_id, self._trusted)
         except StorageError as error:
-            self._lines.skip(("unmanaged",), f"earlier backups were not looked at: {error.why}")
+            self._lines.skip(("unmanaged",), f"earlier backups were not checked: {error.why}")
             return
         if found:
             words, remedies = ("; ".join(texts) for texts in zip(*found, strict=True))
@@ -177,5 +177,5 @@ def _judge_isolation(attempt: Callable[[], None]) -> CheckLine:
     try:
         attempt()
     except BaoBackupError as error:
-        return warned("drills", f"no drill can start: {error.why}", error.hint)
-    return passed("drills", "a drill's server can be isolated from the network")
+        return warned("drills", f"drills cannot start: {error.why}", error.hint)
+    return passed("drills", "the drill server can be isolated from the network")

@@ -74,7 +74,7 @@ class ServerCheck:
     def run(self) -> None:
         """Add all of its lines. Raises InterruptedRunError."""
         if self._connect is None:
-            self._lines.skip(NAMES, "no server is configured: a document or BAO_ADDR names one")
+            self._lines.skip(NAMES, "no server is configured: set one in a document or with BAO_ADDR")
             return
         found: list[tuple[Bao, Leader]] = []
         connect = self._connect
@@ -88,7 +88,7 @@ class ServerCheck:
 
         self._lines.attempt("leader", find)
         if not found:
-            self._lines.skip(NAMES[1:], "needs the leader")
+            self._lines.skip(NAMES[1:], "requires a leader")
             return
         ((bao, leader),) = found
         self.cluster_id = leader.cluster_id
@@ -116,9 +116,9 @@ class ServerCheck:
             return judge_login(self._method, leader.address)
 
         if self._lines.attempt("login", login) is not None:
-            self._lines.skip(("snapshot", "seal"), "needs the login")
+            self._lines.skip(("snapshot", "seal"), "requires a successful login")
             self._lines.attempt("nodes", lambda: judge_nodes(bao.nodes(), None, leader, bao.route(leader)))
-            self._lines.skip(("revoke",), "needs the login")
+            self._lines.skip(("revoke",), "requires a successful login")
             return
         try:
             self._try_snapshot(bao, leader)
@@ -143,7 +143,7 @@ class ServerCheck:
         if found:
             self._lines.attempt("seal", name_seal)
         else:
-            self._lines.skip(("seal",), "needs the beginning of a snapshot")
+            self._lines.skip(("seal",), "requires the beginning of a snapshot")
 
     def _read_beginning(self, bao: Bao, leader: Leader) -> SnapshotBeginning:
         cancellation, reader = self._context.cancellation, ArchiveReader()
@@ -154,7 +154,7 @@ class ServerCheck:
             if self._method is AuthMethod.TOKEN:
                 raise
             hint = (
-                "the server has just given this token: its role allows it for other addresses only "
+                "the server just issued this token, but its role allows it only from other addresses "
                 "(token_bound_cidrs)"
             )
             raise UnknownTokenError(error.doing, error.why, hint=hint) from error

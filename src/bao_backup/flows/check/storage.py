@@ -44,11 +44,8 @@ RECEIPTS_READ = 5
 #: The lines that need the probe, and all lines, in order.
 OF_PROBE = ("createOnly", "stream", "describe", "read")
 NAMES = ("write", *OF_PROBE, "list", "delete", "storeClock", *FACTS)
-_LIMIT = (
-    "two starts of one run at the same moment could replace each other's receipt;"
-    " see docs/reference/stores.md"
-)
-_READ_BACK = "each backup is read back after its upload, which takes time and traffic"
+_LIMIT = "if the same run starts twice at the same moment, one could overwrite the other's receipt"
+_READ_BACK = "each backup is read back after the upload, which costs time and bandwidth"
 #: After one of these errors, the store responds, so other tests continue.
 _ANSWERS = (StorageDeniedError, StorageFullError, StorageKeyError)
 
@@ -93,7 +90,7 @@ class StoreCheck:
         try:
             error = self._lines.attempt("write", write)
             if error is not None and not (opened and _is_answer(error)):
-                self._lines.skip(NAMES[1:], "needs a store that opens and answers")
+                self._lines.skip(NAMES[1:], "requires a store that can be opened and responds")
                 return
             self._try_all(opened[0], wrote=error is None)
         finally:
@@ -107,19 +104,19 @@ class StoreCheck:
             self._lines.attempt("describe", lambda: self._head(store))
             self._lines.attempt("read", lambda: self._get(store))
         else:
-            self._lines.skip(OF_PROBE, "needs the probe that could not be written")
+            self._lines.skip(OF_PROBE, "requires the test object, which could not be written")
         self._lines.attempt("list", lambda: self._list(store, wrote=wrote))
         # Read before the probe is deleted, and reported afterwards.
         modified = self._modified(store) if wrote else None
         if wrote:
             self._lines.attempt("delete", lambda: self._delete(store))
         else:
-            self._lines.skip(("delete",), "needs the probe that could not be written")
+            self._lines.skip(("delete",), "requires the test object, which could not be written")
         if modified is not None and self._written is not None:
             before, after = self._written
             self._lines.add(judge_store_clock(clock_offset(before, modified, after)))
         else:
-            self._lines.skip(("storeClock",), "needs a probe that can be written and looked at")
+            self._lines.skip(("storeClock",), "requires a test object that can be written and inspected")
         self._try_facts(store)
 
     def _try_facts(self, store: Store) -> None:
@@ -130,7 +127,7 @@ class StoreCheck:
             return lines[0]
 
         if self._lines.attempt(FACTS[0], ask) is not None:
-            self._lines.skip(FACTS[1:], "needs a store that reports its facts")
+            self._lines.skip(FACTS[1:], "requires a store that reports its settings")
             return
         for line in lines[1:]:
             self._lines.add(line)
@@ -148,48 +145,56 @@ class StoreCheck:
         self._sent.append(self._key)
         self._expected = replace(self._expected, lock_seen=probe.locked_until is not None)
         self._written = before, self._clock.now()
-        return passed("write", f"a probe in {store.location}/{self._expected.prefix}")
+        return passed("write", f"wrote a test object to {store.location}/{self._expected.prefix}")
 
     def _create_again(self, store: Store) -> CheckLine:
         """Write the probe again. A store that overwrites it can be used, with a warning."""
         if not creates_once(store, self._key):
-            return passed("createOnly", "the store overwrites: it ignores conditional writes", _LIMIT)
+            return passed(
+                "createOnly", "the store ignores conditional writes and overwrites existing objects", _LIMIT
+            )
         if not store.conditional:
-            return passed("createOnly", "looked for first: the store refuses conditional writes", _LIMIT)
-        return passed("createOnly", "a second object of the same key is refused")
+            return passed(
+                "createOnly",
+                "the store rejects conditional writes, so bao-backup checks for an existing object first",
+                _LIMIT,
+            )
+        return passed("createOnly", "the store refuses to overwrite an existing object")
 
     def _put(self, store: Store) -> CheckLine:
         self._there.append(self._stream)
         half = len(PROBE) // 2
         self._streamed = store.put(self._stream, iter([PROBE[:half], PROBE[half:]]))
         self._sent.append(self._stream)
-        return passed("stream", "an upload of unknown length")
+        return passed("stream", "uploaded a stream of unknown length")
 
     def _head(self, store: Store) -> CheckLine:
         stored = store.head(self._key)
         if stored.size != len(PROBE):
             why = f"{stored.size} bytes stored, {len(PROBE)} sent"
-            raise StoredDiffersError(f"look at {store.location}/{self._key}", why)
-        words = "it has the size that was sent"
+            raise StoredDiffersError(f"verify the size of {store.location}/{self._key}", why)
+        words = "the stored size matches the upload"
         if self._streamed is not None:
             etags = {self._streamed.etag, store.head(self._stream).etag} - {None}
             if len(etags) > 1:
-                return passed("describe", f"{words}; the ETag of an upload changes afterwards", _READ_BACK)
+                return passed("describe", f"{words}; the ETag changes after an upload", _READ_BACK)
         return passed("describe", words)
 
     def _get(self, store: Store) -> CheckLine:
         for key in self._sent:
             if b"".join(store.get(key)) != PROBE:
-                raise StoredDiffersError(f"read {store.location}/{key}", "it is not what was sent")
-        return passed("read", "it is what was sent")
+                raise StoredDiffersError(
+                    f"read {store.location}/{key}", "the content differs from the upload"
+                )
+        return passed("read", "the content matches the upload")
 
     def _list(self, store: Store, *, wrote: bool) -> CheckLine:
         prefix = self._expected.prefix
         found = list(store.list(prefix))
         if wrote and self._key not in {stored.key for stored in found}:
-            why = "what was just written is not listed"
+            why = "the object that was just written is missing from the listing"
             raise StorageError(
-                f"list {store.location}/{prefix}", why, hint="use a store that lists new objects at once"
+                f"list {store.location}/{prefix}", why, hint="use a store that lists new objects immediately"
             )
         backups = catalogue(found, prefix)
         self.listed = store, backups
@@ -201,18 +206,19 @@ class StoreCheck:
         self._expected = replace(self._expected, largest=largest, pinned=pinned)
         self._check_missing_object(store)
         swept = self._sweep(store, found)
-        left = f"; {count_in_words(swept, 'probe')} of killed checks removed" if swept else ""
+        left = f"; removed {count_in_words(swept, 'test object')} left by interrupted checks" if swept else ""
         lost = [backup.key for backup in backups if backup.lost]
         if lost:
             count = count_in_words(len(lost), "backup")
-            why = f"{count} lost: the receipt is there, the backup is not, as {lost[0]}"
+            why = f"{count} lost: the receipt exists but the backup does not, for example {lost[0]}"
             hint = (
-                "find out who deletes in this bucket; restore them from its older versions, if it keeps those"
+                "find out what deletes objects in this bucket; if the bucket is versioned, recover the "
+                "backups from old versions"
             )
             raise StorageError(f"list {store.location}/{prefix}", why, hint=hint)
         return passed(
             "list",
-            f"{count_in_words(len(backups), 'backup')} there{left}",
+            f"{count_in_words(len(backups), 'backup')} found{left}",
             describe_sharing(store, [backup for backup in backups if backup.good][:RECEIPTS_READ]),
         )
 
@@ -244,15 +250,21 @@ class StoreCheck:
                 check_deleted(store, key)
                 self._there.remove(key)
         except ObjectLockedError as error:
-            words = f"the probe stays while it is locked: {error.why}"
-            return not_permitted("delete", words, "this is not a problem: a later check removes it")
+            words = f"the test object remains until its lock expires: {error.why}"
+            return not_permitted(
+                "delete", words, "no action is needed: a later check will remove the test object"
+            )
         except StorageDeniedError as error:
             if drops(self._expected.retention):
                 return failed("delete", error)
-            words = f"{error.summary}; the probe stays, and nothing else is to be deleted here"
-            return not_permitted("delete", words, f"no retention needs it now; for one: {error.hint}")
+            words = f"{error.summary}; the test object remains, but nothing else needs deleting here"
+            return not_permitted(
+                "delete",
+                words,
+                f"delete permission is needed only for retention; to use retention, {error.hint}",
+            )
         self._expected = replace(self._expected, may_delete=True)
-        return passed("delete", "the probes are gone")
+        return passed("delete", "removed the test objects")
 
     def _clean_up(self, store: Store) -> None:
         """Delete remaining probes. A later check removes those that stay."""

@@ -89,7 +89,7 @@ class MemoryStore:
 
     def head(self, key: str) -> Stored:
         """The entry of `list` for this key."""
-        return self._find("look at", check_key(key))[0]
+        return self._find("inspect", check_key(key))[0]
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
         """All present objects."""

@@ -35,7 +35,7 @@ from bao_backup.core.errors.kubernetes import (
 
 Json = dict[str, Any]
 TOKEN = "token-of-the-manager"
-DOING = "ask the Kubernetes API to GET /x"
+DOING = "GET /x in the Kubernetes API"
 
 # --- translation -------------------------------------------------------------------------------
 
@@ -91,7 +91,10 @@ def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], tran
     for body, said in BODIES:
         error = translate(DOING, code, body)
         assert (type(error), error.transient, error.exit_code) == (kind, transient, 1), body
-        assert error.message == f"{DOING}: {said or f'it answered {code}'}; {kind.default_hint}"
+        assert (
+            error.message
+            == f"cannot {DOING}: {said or f'the API server returned {code}'}; {kind.default_hint}"
+        )
 
 
 def test_a_long_answer_is_cut() -> None:

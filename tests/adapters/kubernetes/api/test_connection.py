@@ -51,7 +51,7 @@ def test_the_environment_names_the_proxy(
 @pytest.mark.parametrize("url", ["socks5://me:secret@proxy", "http://me:secret@proxy:port"])
 def test_a_proxy_that_cannot_be_used(url):
     """It gets no request, and the error has no password."""
-    with pytest.raises(ConfigurationError, match="of the kubeconfig") as raised:
+    with pytest.raises(ConfigurationError, match="from the kubeconfig") as raised:
         _proxy("https://api.example", url)
     assert "secret" not in raised.value.message
 

@@ -61,7 +61,7 @@ def test_the_token_goes_to_the_server_only() -> None:
     assert seen == [f"Bearer {TOKEN}"]
     assert type(error) is KubernetesDeniedError
     assert error.message.startswith(
-        "ask the Kubernetes API to GET /apis/coordination.k8s.io/v1/namespaces/vault/leases/a: no; "
+        "cannot GET /apis/coordination.k8s.io/v1/namespaces/vault/leases/a in the Kubernetes API: no; "
     )
 
 
@@ -94,7 +94,7 @@ def test_no_answer_in_time() -> None:
 
     error = failing(hang, seconds=0.2)
     assert type(error) is KubernetesUnreachableError
-    assert error.why == "no answer within 0.2 s"
+    assert error.why == "no response within 0.2 s"
 
 
 def test_an_answer_that_stops_in_the_middle() -> None:
@@ -142,7 +142,7 @@ def test_an_answer_that_is_too_deep() -> None:
         return web.Response(body=b'{"spec": ' + b'{"a":' * 50_000 + b"1" + b"}" * 50_001)
 
     error = failing(nested)
-    assert (type(error), error.why) == (KubernetesUnreachableError, "the answer is nested too deeply")
+    assert (type(error), error.why) == (KubernetesUnreachableError, "the response is nested too deeply")
 
 
 def test_a_dropped_connection() -> None:

@@ -67,9 +67,9 @@ def test_the_cluster_is_that_of_kubectl(files, monkeypatch, names, context):
 @pytest.mark.parametrize(
     ("variable", "words"),
     [
-        ("", "kubeconfig ~/.kube/config: there is no such file"),
-        ("/no/one:/no/two", "kubeconfig /no/one:/no/two: there is no such file"),
-        ("/no/one:empty", "kubeconfig /no/one:empty: it is empty"),
+        ("", "kubeconfig ~/.kube/config: the file does not exist"),
+        ("/no/one:/no/two", "kubeconfig /no/one:/no/two: the file does not exist"),
+        ("/no/one:empty", "kubeconfig /no/one:empty: the kubeconfig is empty"),
     ],
 )
 def test_no_file_is_one_plain_error(tmp_path, monkeypatch, caplog, variable, words):

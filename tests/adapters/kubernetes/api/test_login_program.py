@@ -55,11 +55,11 @@ def test_a_prompt_is_shown_before_the_program_waits():
     ("section", "why"),
     [
         (program("exit 3"), "sh exited with 3"),
-        (program(f"echo {SECRET}"), "printed no ExecCredential"),
-        (program(f"echo '{credential({'token': SECRET}, 'v0')}'"), "another apiVersion"),
+        (program(f"echo {SECRET}"), "did not print an ExecCredential"),
+        (program(f"echo '{credential({'token': SECRET}, 'v0')}'"), "an apiVersion other than"),
         (program(f"echo '{credential({'clientKeyData': SECRET})}'"), "neither a token nor"),
         (program(f"echo '{credential({})}'"), "neither a token nor"),
-        (program("true", interactiveMode="Always"), "needs a terminal"),
+        (program("true", interactiveMode="Always"), "requires a terminal"),
         ({"command": "true"}, "has no apiVersion"),
     ],
 )

@@ -131,27 +131,39 @@ OVER = failed_job("DeadlineExceeded")
     ("of", "pods", "events", "reason", "words"),
     [
         (failed_job(), [KILLED], [], "NoResult", "with exit code 137, killed by SIGKILL, without"),
-        (failed_job(), [UNKNOWN], [], "NoResult", "nothing says how"),
-        (complete_job(), [], [], "NoResult", "ended well, but its pod is gone"),
+        (failed_job(), [UNKNOWN], [], "NoResult", "without an exit status"),
+        (complete_job(), [], [], "NoResult", "the Job completed, but its pod no longer exists"),
         (complete_job(), [pod(terminated(0, "Completed"))], [], "NoResult", "exit code 0 without a result"),
         (
             failed_job(),
             [OOM],
             [],
             "OutOfMemory",
-            "its limit of 512Mi; raise spec.backup.jobTemplate.resources",
+            "its memory limit of 512Mi; raise spec.backup.jobTemplate.resources",
         ),
         (failed_job(), [EVICTED], [], "Evicted", "from node node-1: The node was low on resource: memory;"),
         (failed_job(), [DRAINED], [], "Evicted", "Eviction API: evicting"),
         (failed_job(), [], [event("Evicted", "low on memory")], "Evicted", "low on memory"),
-        (failed_job(), [NOT_ADMITTED], [], "PodNotStarted", "node node-1 refused it: OutOfcpu: Node didn't"),
+        (
+            failed_job(),
+            [NOT_ADMITTED],
+            [],
+            "PodNotStarted",
+            "node node-1 rejected the pod: OutOfcpu: Node didn't",
+        ),
         (failed_job(), [NO_COMMAND], [], "ContainerRefused", 'exec: "bao": not found'),
-        (failed_job(), [lost()], [], "NodeLost", "its node node-1 is lost"),
+        (failed_job(), [lost()], [], "NodeLost", "node node-1 was lost"),
         (failed_job(), [pod(phase="Failed", reason="NodeLost")], [], "NodeLost", "node-1"),
-        (failed_job(), [], [EVICTION], "NodeLost", "its node was lost"),
-        (failed_job(), [], [], "PodDeleted", "its pod is gone"),
-        (OVER, [], [event("Started", "Started")], "DeadlineExceeded", "not finished within 4h; raise spec"),
-        (OVER, [KILLED], [], "DeadlineExceeded", "not finished within 4h"),
+        (failed_job(), [], [EVICTION], "NodeLost", "the node was lost"),
+        (failed_job(), [], [], "PodDeleted", "the pod no longer exists"),
+        (
+            OVER,
+            [],
+            [event("Started", "Started")],
+            "DeadlineExceeded",
+            "the deadline of 4h was exceeded; raise spec",
+        ),
+        (OVER, [KILLED], [], "DeadlineExceeded", "the deadline of 4h was exceeded"),
         (OVER, [], [event("FailedScheduling", UNSCHEDULED)], "Unschedulable", "3 Insufficient memory"),
         (OVER, [], [event("FailedMount", MOUNT)], "SecretNotFound", '"prod-s3"'),
         (OVER, [UNKNOWN], [event("FailedMount", MOUNT)], "SecretNotFound", '"prod-s3"'),
@@ -159,12 +171,18 @@ OVER = failed_job("DeadlineExceeded")
         (OVER, [], [event("Failed", f'Failed to pull image "a": {PULL}')], "ImageNotFound", "not found"),
         (OVER, [], [event("Failed", "Error: ErrImagePull")], "DeadlineExceeded", "4h"),
         (OVER, [], [NO_SECRET, event("Started", "")], "DeadlineExceeded", "4h"),
-        (OVER, [UNKNOWN], [NO_SECRET], "SecretNotFound", 'no Secret "a"'),
+        (OVER, [UNKNOWN], [NO_SECRET], "SecretNotFound", 'Secret "a" does not exist'),
         (failed_job(), [KILLED], [event("FailedMount", MOUNT)], "NoResult", "exit code 137"),
         (failed_job(), [KILLED], [EVICTION], "NoResult", "exit code 137"),
         (failed_job(), [pod(terminated(137), phase="Failed", deleted=10)], [], "PodDeleted", "was deleted"),
-        (failed_job(), [], [event("TaintManagerEviction", "Cancelling deletion")], "PodDeleted", "is gone"),
-        (OVER, [], [NO_SECRET], "SecretNotFound", 'no Secret "a"'),
+        (
+            failed_job(),
+            [],
+            [event("TaintManagerEviction", "Cancelling deletion")],
+            "PodDeleted",
+            "no longer exists",
+        ),
+        (OVER, [], [NO_SECRET], "SecretNotFound", 'Secret "a" does not exist'),
     ],
 )
 def test_without_a_message_the_reason_is_worked_out(
@@ -183,17 +201,19 @@ def test_memory_without_a_limit_is_the_nodes() -> None:
     """Without a limit, raising it does not help."""
     ended = pod(terminated(137, "OOMKilled"), phase="Failed")
     ended["spec"]["containers"][0]["resources"] = {}
-    assert "the node had none left; give it" in result_of(failed_job(), ended).message
+    assert (
+        "(no memory limit is set); set memory requests and limits" in result_of(failed_job(), ended).message
+    )
 
 
 def test_what_the_job_was_ended_for_is_told() -> None:
     """The reason for ending a Job counts before everything except the executor's result."""
-    annotation = {ENDED_BECAUSE: ended_because("SecretNotFound", 'there is no Secret "a"; create it')}
+    annotation = {ENDED_BECAUSE: ended_because("SecretNotFound", 'the Secret "a" does not exist; create it')}
     ended = failed_job("DeadlineExceeded", annotations=annotation)
     told = result_of(ended, KILLED)
     assert (told.reason, told.message, told.exit_code) == (
         "SecretNotFound",
-        'there is no Secret "a"; create it',
+        'the Secret "a" does not exist; create it',
         1,
     )
     assert result_of(ended, pod(terminated(0, "Completed", message(result())))) == result()

@@ -97,12 +97,12 @@ SETUP = 'MountVolume.SetUp failed for volume "credentials" : '
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        (f'{SETUP}secret "s3" not found', "SecretNotFound", 'no Secret "s3"'),
+        (f'{SETUP}secret "s3" not found', "SecretNotFound", 'Secret "s3" does not exist'),
         (f'(combined from similar events): {SETUP}secrets "s3" not found', "SecretNotFound", '"s3"'),
         (
             f"{SETUP}references non-existent secret key: ca.crt",
             "SecretKeyNotFound",
-            'mounts has no key "ca.crt"',
+            'the mounted Secret has no key "ca.crt"',
         ),
         (f'{SETUP}failed to fetch token: serviceaccounts "a" not found', "ServiceAccountNotFound", '"a"'),
         (f'{SETUP}configmap "ca" not found', "VolumeNotMounted", 'configmap "ca" not found; check'),
@@ -120,7 +120,7 @@ def test_what_a_mount_says(text: str, reason: str, words: str) -> None:
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        ('secret "s3" not found', "SecretNotFound", 'no Secret "s3"'),
+        ('secret "s3" not found', "SecretNotFound", 'Secret "s3" does not exist'),
         ("couldn't find key token in Secret vault/s3", "SecretKeyNotFound", 'Secret "s3" has no key "token"'),
         ('configmap "a" not found', "ContainerRefused", 'configmap "a" not found'),
     ],

@@ -84,7 +84,7 @@ def test_what_the_server_took_is_known_only_where_nothing_began(
     told = result_of(job, *pods, events=tuple(events))
     assert (told.outcome, told.reason, told.exit_code) == (Outcome.FAILED, reason, exit_code)
     assert NAME in told.message
-    assert ("make another OpenBaoRestore" in told.message) == (reason in NEVER_BEGAN)
+    assert ("create a new OpenBaoRestore" in told.message) == (reason in NEVER_BEGAN)
 
 
 @pytest.mark.parametrize(
@@ -159,7 +159,7 @@ def test_a_pod_that_said_nothing_is_not_hidden_by_one_that_failed_well(
         assert (told.reason, told.exit_code) == ("StorageDenied", 5)
         return
     assert (told.reason, told.exit_code) == (reason, 9)
-    assert "another pod of the run ended with StorageDenied" in told.message
+    assert "another pod of this run ended with StorageDenied" in told.message
 
 
 def test_the_way_back_that_one_pod_told_is_kept() -> None:

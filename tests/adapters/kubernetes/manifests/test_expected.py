@@ -55,5 +55,5 @@ def test_objects_without_an_owner_are_not_made() -> None:
     content = yaml.safe_load((FOLDER / "managed.document.yaml").read_text())
     del content["metadata"]["uid"]
     document = parse_cluster(content, strict=True)
-    with pytest.raises(InternalError, match="no uid"):
+    with pytest.raises(InternalError, match="no UID"):
         run_objects(document, run_of(document_of("managed")), OPTIONS)

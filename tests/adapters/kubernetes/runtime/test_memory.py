@@ -144,9 +144,9 @@ def test_a_command_that_may_not_read_the_lease_shows_no_old_status():
     site = foreign(Site(), document=422)
     save(site, replace(LATER, last_attempt_time=START.replace(year=2020)))
     foreign(site, leases=403)
-    with pytest.raises(KubernetesDeniedError, match="a part of it is in a Lease") as raised:
+    with pytest.raises(KubernetesDeniedError, match="part of the status is stored in a Lease") as raised:
         with_api(site.server, lambda api: find_cluster(api, NAMESPACE, NAME))
-    assert "allow get and list on leases" in raised.value.hint
+    assert "grant get and list on leases" in raised.value.hint
 
 
 @pytest.mark.parametrize(("code", "attempts"), [(422, 1), (500, 3)])

@@ -122,7 +122,7 @@ def test_a_change_without_an_event_is_seen_by_the_first_check(scene, what, bookm
         assert await scene.check(2) == []
 
     scene.run(work)
-    assert [each.why for each in scene.reported] == ["it missed a change"]
+    assert [each.why for each in scene.reported] == ["the watch missed a change"]
 
 
 def test_an_api_server_without_bookmarks_is_healthy(scene):
@@ -147,7 +147,7 @@ def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkey
             ["warning"],
             ["warning"],
         ]
-        assert "no event arrives" in scene.checker.findings[0].message
+        assert "the watch delivers no events" in scene.checker.findings[0].message
         scene.failing("GET", JOBS[1], 503)
         assert await scene.check() == ["critical"]
         scene.well()

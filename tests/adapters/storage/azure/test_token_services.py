@@ -260,12 +260,12 @@ def test_a_certificate(form, trusted, asking, tmp_path):
 @pytest.mark.parametrize(
     ("az", "named", "of_machine", "used", "told"),
     [
-        ("valid", "", "", "az", ["the login of az"]),
+        ("valid", "", "", "az", ["the Azure CLI login"]),
         ("valid", CLIENT, CLIENT, "machine", []),
-        ("valid", CLIENT, "another", "az", ["the login of az"]),
+        ("valid", CLIENT, "another", "az", ["the Azure CLI login"]),
         ("expired", CLIENT, CLIENT, "machine", []),
-        ("expired", "", "", "machine", ["the login of az", "the managed identity"]),
-        ("expired", "", "another", None, ["the login of az"]),
+        ("expired", "", "", "machine", ["the Azure CLI login", "the managed identity"]),
+        ("expired", "", "another", None, ["the Azure CLI login"]),
         ("logged out", "", "", "machine", []),
     ],
 )

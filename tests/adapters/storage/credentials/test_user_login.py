@@ -85,7 +85,7 @@ def test_a_login_of_gcloud(tmp_path: Path) -> None:
             "token_info_url": f"{service.url}/info",
         }
         identity = of_gcloud(tmp_path, login)
-        assert identity.in_words == "the login of gcloud (application default credentials)"
+        assert identity.in_words == "the gcloud login (application default credentials)"
         assert gcs_services.fetch(identity, ASKING).token == "of-a-person"
     # The name resolves nowhere, and is refused before that.
     exposed = of_gcloud(tmp_path, login | {"token_url": "http://sts.invalid/token"})
@@ -96,7 +96,7 @@ def test_a_login_of_gcloud(tmp_path: Path) -> None:
 def test_a_login_of_gcloud_runs_no_program(tmp_path: Path) -> None:
     """Not for the account that impersonates another either."""
     source = {"type": "external_account", "credential_source": {"executable": {"command": "/bin/true"}}}
-    with pytest.raises(ConfigurationError, match="runs none"):
+    with pytest.raises(ConfigurationError, match="does not run"):
         of_gcloud(tmp_path, {"type": "impersonated_service_account", "source_credentials": source})
 
 

@@ -49,7 +49,7 @@ def test_a_profile_of_aws(environment: dict[str, str], role: str, expected: type
 
 def test_a_role_without_a_login_is_refused() -> None:
     """Nothing could assume the role."""
-    with pytest.raises(ConfigurationError, match="no token file"):
+    with pytest.raises(ConfigurationError, match="without a token file"):
         choose({"AWS_PROFILE": "team-a"}, ROLE)
 
 

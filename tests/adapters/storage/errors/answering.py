@@ -33,10 +33,10 @@ ACTS: Mapping[str, tuple[str, Callable[[Store], object]]] = {
     "put in parts": ("upload", lambda store: store.put(KEY, blocks(12))),
     "create": ("create", lambda store: store.create(KEY, b"body")),
     "get": ("read", lambda store: next(store.get(KEY))),
-    "head": ("look at", lambda store: store.head(KEY)),
+    "head": ("inspect", lambda store: store.head(KEY)),
     "list": ("list", lambda store: keys(store, "backups")),
     "delete": ("delete", lambda store: store.delete(KEY)),
-    "sweep": ("sweep", lambda store: store.sweep("backups/production/bao")),
+    "sweep": ("clean up", lambda store: store.sweep("backups/production/bao")),
 }
 
 

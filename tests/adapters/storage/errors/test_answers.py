@@ -72,13 +72,13 @@ def check_form(error: BaoBackupError, vendor: str, act: str) -> None:
     """Check the error: one line with action, object, reason and hint, without library text and secrets."""
     verb, place = ACTS[act][0], {"azure": "azure://account"}.get(vendor, f"{vendor}:/")
     # Where a store takes no condition, a create looks first whether there is such an object.
-    tried = {"create": {"create", "upload", "look at"}}.get(act, {verb})
+    tried = {"create": {"create", "upload", "inspect"}}.get(act, {verb})
     assert any(error.doing.startswith(f"{each} {place}/bucket") for each in tried), error.doing
     assert KEY in error.doing or act in ("list", "sweep")
     assert error.exit_code == 5
     assert error.reason
     assert error.hint
-    assert error.message == f"{error.doing}: {error.why}; {error.hint}"
+    assert error.message == f"cannot {error.doing}: {error.why}; {error.hint}"
     assert len(error.message.splitlines()) == 1
     assert len(error.message) < 500
     for word in ("Debug source", "Error performing", "RetryError", "http://", "?", "<"):
@@ -136,7 +136,7 @@ def test_each_code(server: Answering, each: Documented, act: str) -> None:
         return
     assert error is not None
     check_form(error, each.service, act)
-    if act == "head" or "look at" in error.doing:
+    if act == "head" or "inspect" in error.doing:
         return  # it has no body, see below
     if act == "create" and each.status == 412 and each.reason == "ObjectChanged":
         assert error.reason == "ObjectExists"
@@ -225,34 +225,34 @@ TOLD = [
         "s3",
         s3(404, "NoSuchBucket", "The specified bucket does not exist"),
         "BucketNotFound",
-        ("no such bucket", "create it"),
+        ("the bucket does not exist", "create it"),
     ),
     Told(
         "gs",
         gs(404, "notFound", "The specified bucket does not exist."),
         "BucketNotFound",
-        ("no such bucket",),
+        ("the bucket does not exist",),
     ),
-    Told("gs", s3(404, "NoSuchBucket"), "BucketNotFound", ("no such bucket",), "list"),
+    Told("gs", s3(404, "NoSuchBucket"), "BucketNotFound", ("the bucket does not exist",), "list"),
     Told(
         "azure",
         azure(404, "ContainerNotFound", "The specified container does not exist."),
         "BucketNotFound",
-        ("no such bucket",),
+        ("the bucket does not exist",),
     ),
     # Wrong keys.
-    Told("s3", s3(403, "InvalidAccessKeyId"), "StorageLoginFailed", ("does not know the access key",)),
+    Told("s3", s3(403, "InvalidAccessKeyId"), "StorageLoginFailed", ("does not recognize the access key",)),
     Told(
         "s3",
         s3(403, "SignatureDoesNotMatch"),
         "StorageLoginFailed",
-        ("the secret key is not that of the access key",),
+        ("the secret key does not match the access key",),
     ),
     Told(
         "gs",
         gs(401, "authError", "Invalid Credentials"),
         "StorageLoginFailed",
-        ("does not accept the credentials",),
+        ("rejected the credentials",),
     ),
     Told(
         "azure",
@@ -263,7 +263,7 @@ TOLD = [
             "The MAC signature found in the HTTP request 'c2lnbmF0dXJl' is not",
         ),
         "StorageLoginFailed",
-        ("does not accept the credentials",),
+        ("rejected the credentials",),
     ),
     # Expired token.
     Told(
@@ -300,7 +300,7 @@ TOLD = [
         "s3",
         s3(403, "AccessDenied", f"User: {NO_IDENTITY}"),
         "StorageDenied",
-        ("allow these credentials s3:PutObject",),
+        ("grant these credentials s3:PutObject",),
     ),
     Told("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:GetObject",), "get"),
     Told("s3", s3(403, "AccessDenied", "Access Denied"), "StorageDenied", ("s3:ListBucket",), "list"),
@@ -322,7 +322,7 @@ TOLD = [
             "a@b.iam.gserviceaccount.com does not have storage.objects.create access to the object.",
         ),
         "StorageDenied",
-        ("allow these credentials storage.objects.create",),
+        ("grant these credentials storage.objects.create",),
     ),
     Told(
         "gs",
@@ -339,7 +339,7 @@ TOLD = [
             "This request is not authorized to perform this operation.",
         ),
         "StorageDenied",
-        ("blobs/delete", "in a SAS it is d"),
+        ("blobs/delete", "SAS permissions: d"),
         "delete",
     ),
     Told(
@@ -434,20 +434,20 @@ TOLD = [
         "s3",
         s3(503, "SlowDown", "Please reduce your request rate."),
         "StorageThrottled",
-        ("limits the rate", "later"),
+        ("is throttling requests", "later"),
     ),
-    Told("s3", HttpResponse(429), "StorageThrottled", ("limits the rate",)),
+    Told("s3", HttpResponse(429), "StorageThrottled", ("is throttling requests",)),
     Told(
         "gs",
         gs(429, "rateLimitExceeded", "The rate limit is exceeded"),
         "StorageThrottled",
-        ("limits the rate",),
+        ("is throttling requests",),
     ),
     Told(
         "azure",
         azure(503, "ServerBusy", "Operations per second is over the account limit."),
         "StorageThrottled",
-        ("limits the rate",),
+        ("is throttling requests",),
     ),
     # Quota.
     Told("s3", s3(400, "XMinioAdminBucketQuotaExceeded"), "StorageQuotaReached", ("quota",)),
@@ -458,14 +458,14 @@ TOLD = [
         "s3",
         s3(412, "PreconditionFailed"),
         "ObjectExists",
-        ("there is one already", "nothing was overwritten"),
+        ("already exists", "nothing was overwritten"),
         "create",
     ),
     Told(
         "gs",
         gs(412, "conditionNotMet", "Precondition Failed"),
         "ObjectExists",
-        ("there is one already",),
+        ("already exists",),
         "create",
     ),
     Told(
@@ -561,7 +561,7 @@ TOLD = [
         "gs",
         gs(400, "required", "Bucket is a requester pays bucket but no user project provided."),
         "StorageDenied",
-        ("the bucket has Requester Pays", "check the project's billing"),
+        ("the bucket uses Requester Pays", "check the project's billing"),
     ),
     Told(
         "azure",
@@ -616,7 +616,7 @@ def test_denied_names_the_permission(server: Answering, vendor: str, act: str) -
     check_form(error, vendor, act)
     assert (
         error.hint
-        == f"allow these credentials {TABLES[vendor].permissions[error.doing.partition(' ' + vendor)[0]]}"
+        == f"grant these credentials {TABLES[vendor].permissions[error.doing.partition(' ' + vendor)[0]]}"
     )
 
 
@@ -645,11 +645,11 @@ def test_hints_name_what_a_policy_grants(provider: Provider) -> None:
     ("status", "type_", "words"),
     [
         (400, StorageError, "check the region, this machine's clock"),
-        (403, storage_errors.StorageDeniedError, "or does not accept the credentials or the clock"),
-        (404, ObjectNotFoundError, "there is no such object, or no such bucket"),
-        (401, storage_errors.StorageLoginError, "does not accept the credentials"),
-        (409, StorageError, "the state of the bucket or the object"),
-        (429, storage_errors.StorageThrottledError, "limits the rate"),
+        (403, storage_errors.StorageDeniedError, "invalid credentials or clock skew"),
+        (404, ObjectNotFoundError, "the object or the bucket does not exist"),
+        (401, storage_errors.StorageLoginError, "rejected the credentials"),
+        (409, StorageError, "the state of the bucket or object"),
+        (429, storage_errors.StorageThrottledError, "is throttling requests"),
         (503, storage_errors.StorageUnavailableError, "is unavailable"),
     ],
 )

@@ -61,13 +61,13 @@ def test_s3_keys(minio: Minio, bucket: str, act: str) -> None:
     """Unknown keys and wrong secrets are distinguished, except for HEAD."""
     root = s3_credentials(minio)
     for credentials, words in (
-        ({"accessKeyId": "nobody", "secretAccessKey": SECRET}, "does not know the access key"),
-        ({**root, "secretAccessKey": SECRET}, "the secret key is not that of the access key"),
+        ({"accessKeyId": "nobody", "secretAccessKey": SECRET}, "does not recognize the access key"),
+        ({**root, "secretAccessKey": SECRET}, "the secret key does not match the access key"),
     ):
         error = failure(in_minio(minio, bucket, credentials), act)
         if act == "head":
             assert error.reason == "StorageDenied"
-            assert "or does not accept the credentials" in error.why
+            assert "invalid credentials or clock skew" in error.why
         else:
             assert error.reason == "StorageLoginFailed"
             assert words in error.why
@@ -78,7 +78,7 @@ def test_s3_bucket(minio: Minio, act: str) -> None:
     """A missing bucket is recognised. For HEAD, the object may be missing instead."""
     error = failure(in_minio(minio, "no-such-bucket", s3_credentials(minio)), act)
     assert error.reason == ("ObjectNotFound" if act == "head" else "BucketNotFound")
-    assert "no such bucket" in error.why
+    assert "the bucket does not exist" in error.why
 
 
 @pytest.mark.parametrize("right", S3_RIGHTS)

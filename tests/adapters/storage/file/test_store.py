@@ -426,7 +426,7 @@ def test_nothing_is_done_without_the_disk(folder: Path, act: str) -> None:
         "sweep": lambda: store.sweep(""),
         "describe": store.describe,
     }
-    with pytest.raises(BucketNotFoundError, match="no disk is mounted there"):
+    with pytest.raises(BucketNotFoundError, match="is not a mount point"):
         acts[act]()
     assert list(folder.iterdir()) == []
 

@@ -132,7 +132,7 @@ def test_a_field_of_a_file(google: Google, tmp_path: Path) -> None:
         file.write_text(wrong)
         assert "access_token" in google.refused(source, StorageLoginError).hint
     file.unlink()
-    assert "cannot be read" in google.refused(source, StorageLoginError).why
+    assert "is unreadable" in google.refused(source, StorageLoginError).why
 
 
 @pytest.mark.parametrize(("body", "form"), [("hush.of.pod\n", {}), (OF_JSON, {"format": JSON})])
@@ -164,7 +164,7 @@ def test_a_service_that_gives_none(google: Google, said: HttpResponse, type_: ty
     with TokenGiver("") as giver:
         giver.override = said
         error = google.refused({"url": f"{giver.url}/token?resource=hush"}, type_)
-        assert f"the token of {giver.url}/token" in error.doing
+        assert f"the token from {giver.url}/token" in error.doing
     assert google.exchange.asked == []
 
 
@@ -189,20 +189,20 @@ def test_a_service_of_the_machine_is_asked_directly(google: Google) -> None:
 @pytest.mark.parametrize(
     ("source", "words"),
     [
-        ({"executable": {"command": "/bin/hush", "timeout_millis": 5000}}, "bao-backup runs none"),
-        ({}, "names neither"),
+        ({"executable": {"command": "/bin/hush", "timeout_millis": 5000}}, "which bao-backup does not run"),
+        ({}, "has no file, url or environment_id"),
         ({"file": "/t", "format": {"type": "json"}}, "format"),
         ({"file": "/t", "format": {"type": "xml"}}, "format"),
-        ({"url": "http://sts.example/hush"}, "neither https nor of this machine"),
-        ({"url": "http://10.0.0.1/hush"}, "neither https nor of this machine"),
-        ({"url": "https://hush:hush@sts.example/"}, "neither https nor of this machine"),
-        ({"url": "https://sts.example:hush/"}, "neither https nor of this machine"),
-        ({"url": "file:///hush"}, "neither https nor of this machine"),
+        ({"url": "http://sts.example/hush"}, "neither https nor local to this machine"),
+        ({"url": "http://10.0.0.1/hush"}, "neither https nor local to this machine"),
+        ({"url": "https://hush:hush@sts.example/"}, "neither https nor local to this machine"),
+        ({"url": "https://sts.example:hush/"}, "neither https nor local to this machine"),
+        ({"url": "file:///hush"}, "neither https nor local to this machine"),
         ({"url": "https://sts.example", "headers": {"X-A": "hush\r\nX-B: hush"}}, "header"),
         ({"url": "https://sts.example", "headers": {"X A": "hush"}}, "header"),
         ({**AMAZON, "environment_id": "aws2"}, "aws1"),
-        ({**AMAZON, "regional_cred_verification_url": "https://hush.example"}, "token service"),
-        ({**AMAZON, "regional_cred_verification_url": "http://sts.amazonaws.com"}, "token service"),
+        ({**AMAZON, "regional_cred_verification_url": "https://hush.example"}, "AWS STS URL"),
+        ({**AMAZON, "regional_cred_verification_url": "http://sts.amazonaws.com"}, "AWS STS URL"),
         (AMAZON, "the AWS region is unknown"),
     ],
 )

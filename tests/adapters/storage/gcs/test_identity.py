@@ -156,7 +156,7 @@ def test_a_key_that_is_not_the_whole_file(text: str) -> None:
     with pytest.raises(ConfigurationError) as raised:
         chosen(text)
     assert raised.value.hint == (
-        "give the JSON file as Google made it: whole and unchanged, and not the private key alone"
+        "use the complete, unmodified JSON file from Google, not just the private key"
     )
 
 

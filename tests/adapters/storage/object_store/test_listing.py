@@ -210,12 +210,12 @@ def test_foreign_keys_hide_nothing(vendor: str) -> None:
 @pytest.mark.parametrize(
     ("page", "why"),
     [
-        ("<IsTruncated>true</IsTruncated>", "it names no next page"),
+        ("<IsTruncated>true</IsTruncated>", "the continuation token is missing"),
         (
             "<IsTruncated>true</IsTruncated><NextContinuationToken>a</NextContinuationToken>",
-            "the same page repeatedly",
+            "keeps returning the same page",
         ),
-        ("<Contents><Key>many/1</Key></Contents>", "cannot be read"),
+        ("<Contents><Key>many/1</Key></Contents>", "invalid listing"),
     ],
 )
 def test_a_broken_listing_is_never_the_whole(page: str, why: str) -> None:

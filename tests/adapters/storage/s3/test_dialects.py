@@ -143,7 +143,7 @@ def test_sweep_of_an_endless_list(server: Answering, marker: str) -> None:
     """If a listing does not advance, it ends, and the uploads so far are swept."""
     listed = uploads(DEAD, more=f"<IsTruncated>true</IsTruncated>{marker}")
     server.first = with_uploads(listed, parts(0, LONG_AGO))
-    with pytest.raises(StorageError, match="does not advance"):
+    with pytest.raises(StorageError, match="same page of unfinished uploads"):
         open_vendor("s3", server.url).sweep(FOLDER)
     assert aborted(server) >= 1
     assert len(server.asked) < 10
@@ -264,7 +264,7 @@ def test_endless_list(server: Answering) -> None:
     )
     more = "<IsTruncated>true</IsTruncated><NextContinuationToken>same</NextContinuationToken>"
     server.reply = HttpResponse(200, f"<ListBucketResult{AMAZON}>{more}{item * 1000}</ListBucketResult>")
-    with pytest.raises(StorageError, match="the same page repeatedly"):
+    with pytest.raises(StorageError, match="keeps returning the same page"):
         keys(open_vendor("s3", server.url))
     assert len(server.asked) < 10
 
@@ -312,7 +312,13 @@ def test_unknown_404(server: Answering, reply: HttpResponse) -> None:
             "StorageWrongRegion",
             "another region or at another endpoint: garage",
         ),
-        (403, "AccessDenied", "Forbidden: No such key: GK1", "StorageLoginFailed", "not know the access key"),
+        (
+            403,
+            "AccessDenied",
+            "Forbidden: No such key: GK1",
+            "StorageLoginFailed",
+            "not recognize the access key",
+        ),
         (403, "AccessDenied", "Forbidden: Invalid signature", "StorageLoginFailed", "the secret key"),
     ],
 )

@@ -102,12 +102,12 @@ def test_a_token_of_the_environment() -> None:
         ({"AWS_SECRET_ACCESS_KEY": "hush"}, {}, "", "only one of accessKeyId and"),
         (WEB, SECRET, ROLE, "both static keys"),
         (KEYS | WEB, {}, ROLE, "both static keys"),
-        ({}, {}, ROLE, "no token file"),
-        ({"AWS_ROLE_ARN": ROLE}, {}, "", "no token file"),
+        ({}, {}, ROLE, "without a token file"),
+        ({"AWS_ROLE_ARN": ROLE}, {}, "", "without a token file"),
         ({"AWS_EC2_METADATA_DISABLED": "True"}, {}, "", "no credentials were found"),
         ({"AWS_EC2_METADATA_SERVICE_ENDPOINT": "hush"}, {}, "", "no plain|not a plain"),
         ({"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://hush.example/"}, {}, "", "neither an https URL"),
-        (WEB | {"AWS_ENDPOINT_URL_STS": "http://hush.example"}, {}, "", "must be https"),
+        (WEB | {"AWS_ENDPOINT_URL_STS": "http://hush.example"}, {}, "", "must use https"),
     ],
 )
 def test_cannot_work(environment: dict[str, str], credentials: dict[str, str], role: str, says: str) -> None:
@@ -172,17 +172,17 @@ def test_token_service_of_china() -> None:
 @pytest.mark.parametrize("region", ["evil.example/", "evil.example#", "a@evil.example:443/", "x y", "\u00fc"])
 def test_a_region_that_would_name_another_host(region: str) -> None:
     """Neither the store nor the token service is looked for there."""
-    with pytest.raises(ConfigurationError, match="not the name of a region"):
+    with pytest.raises(ConfigurationError, match="not a valid region name"):
         token_service(settings(), region, {})
-    with pytest.raises(ConfigurationError, match="not the name of a region"):
+    with pytest.raises(ConfigurationError, match="not a valid region name"):
         open_store(settings(region=region), SECRET)
-    with pytest.raises(ConfigurationError, match="not the name of a region"):
+    with pytest.raises(ConfigurationError, match="not a valid region name"):
         open_store(settings(), {**SECRET, "AWS_REGION": region})
 
 
 def test_a_token_service_in_clear_text() -> None:
     """Plain HTTP would expose the keys, so it is refused with a hint."""
-    with pytest.raises(ConfigurationError, match="must be https") as raised:
+    with pytest.raises(ConfigurationError, match="must use https") as raised:
         token_service(settings(endpoint="http://minio.example:9000"), "eu-central-1", {})
     assert "s3.stsEndpoint" in raised.value.hint
 

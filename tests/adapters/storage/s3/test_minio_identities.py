@@ -191,7 +191,7 @@ class Wrong(NamedTuple):
     role: str = ""
 
 
-NOT_ACCEPTED = "the role or the token is not accepted (400 InvalidParameterValue)"
+NOT_ACCEPTED = "the role or the token was rejected (400 InvalidParameterValue)"
 
 
 @pytest.mark.parametrize(

@@ -281,7 +281,7 @@ def test_lock_where_there_is_none(locking: Minio) -> None:
         with pytest.raises(StorageError) as raised:
             act()
         assert "lock s3://without-locks/" in raised.value.message
-        assert "made with object lock" in raised.value.hint
+        assert "created with object lock" in raised.value.hint
     assert locking.root.keys_in("without-locks") == []
 
 

@@ -106,7 +106,7 @@ def test_plain_http(minio, bucket, monkeypatch):
 def test_a_changed_part(front, put, minio_tls):
     """The store refuses it, and nothing is stored."""
     front.spoils = True
-    with pytest.raises(StorageUnavailableError, match="other data than was sent"):
+    with pytest.raises(StorageUnavailableError, match="corrupted in transit"):
         put()
     assert front.parts == {CHEAP}
     assert minio_tls.root.keys_in(BUCKET) == []

@@ -224,8 +224,9 @@ def test_no_identity(bucket: Bucket, variables: Set) -> None:
     variables(nobody)
     error = refusal(opened(bucket), StorageLoginError)
     assert error.message.startswith(
-        "log in to s3://backups with the machine's keys of http://127.0.0.1:9: no credentials were found:"
-        " none are configured; asked the machine, answer: the connection was refused; give accessKeyId"
+        "cannot log in to s3://backups with the instance credentials from http://127.0.0.1:9:"
+        " no credentials were found: none are configured, and the instance metadata service provided none:"
+        " the connection was refused; set accessKeyId"
     )
     assert bucket.asked == []
 
@@ -260,7 +261,7 @@ def test_rotation_fails(bucket: Bucket, issuer: Issuer, token_file: Path, variab
     time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
     with time_machine.travel(time.time() + 241):
         error = refusal(store, StorageLoginError)
-    assert "the token is not accepted (400 InvalidIdentityToken)" in error.why
+    assert "the token was rejected (400 InvalidIdentityToken)" in error.why
 
 
 def test_a_refusal_is_told(bucket: Bucket, token_file: Path, variables: Set) -> None:
@@ -268,7 +269,7 @@ def test_a_refusal_is_told(bucket: Bucket, token_file: Path, variables: Set) -> 
     variables({})
     bucket.override = refused("AccessDenied", 403)
     error = refusal(opened(bucket, role=ROLE, role_token_file=str(token_file)), StorageLoginError)
-    assert error.doing == f"log in to s3://backups as {ROLE} with {bucket.url}/"
+    assert error.doing == f"log in to s3://backups as {ROLE} via {bucket.url}/"
     assert error.why == "the role was denied (403 AccessDenied)"
     assert bucket.signers == []
 

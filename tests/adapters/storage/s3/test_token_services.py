@@ -341,7 +341,9 @@ def test_a_machine_that_refuses(metadata: InstanceMetadata, asking: RequestConte
     metadata.override = HttpResponse(status, "hush")
     error = failure(lambda: by_instance(InstanceIdentity(metadata.url), asking), StorageLoginError)
     assert metadata.url in error.doing
-    assert error.why.startswith("no credentials were found: none are configured; asked the machine, answer: ")
+    assert error.why.startswith(
+        "no credentials were found: none are configured, and the instance metadata service provided none: "
+    )
     for remedy in ("accessKeyId", "AWS_ACCESS_KEY_ID", "roleArn", "hop limit"):
         assert remedy in error.hint
     assert len(metadata.asked) == 1

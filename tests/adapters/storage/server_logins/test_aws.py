@@ -68,13 +68,13 @@ def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error is one of the login. It does not advise to change the credentials of a store."""
     for name in KEYS:
         monkeypatch.delenv(name)
-    with pytest.raises(ConfigurationError, match="disables the machine's identity") as disabled:
+    with pytest.raises(ConfigurationError, match="turns off the instance metadata service") as disabled:
         prove_identity(Auth(method=AuthMethod.AWS, role="backup"))
     monkeypatch.delenv("AWS_EC2_METADATA_DISABLED")
     monkeypatch.setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:9")
     with pytest.raises(LoginError, match="no credentials were found") as caught:
         prove_identity(Auth(method=AuthMethod.AWS, role="backup"))
-    assert caught.value.doing.startswith("log in to the server by aws")
+    assert caught.value.doing.startswith("log in to the server with aws auth")
     for hint in (disabled.value.hint, caught.value.hint):
         assert "give the machine or the pod an identity" in hint
         assert "secretAccessKey" not in hint
@@ -82,5 +82,5 @@ def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_region_that_is_none() -> None:
     """It becomes a part of a host name."""
-    with pytest.raises(ConfigurationError, match="not the name of a region"):
+    with pytest.raises(ConfigurationError, match="not a valid region name"):
         prove_identity(Auth(method=AuthMethod.AWS, role="backup", region="x.example/"))

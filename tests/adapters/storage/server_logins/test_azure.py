@@ -65,6 +65,6 @@ def test_a_machine_without_an_identity(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error is one of the login."""
     with Machine(client="another", resource=RESOURCE) as machine:
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
-        with pytest.raises(LoginError, match="it refused") as caught:
+        with pytest.raises(LoginError, match="access was refused") as caught:
             prove_identity(AUTH)
     assert caught.value.hint == "give the machine a managed identity, or the pod a workload identity"

@@ -42,6 +42,6 @@ def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
     with GoogleMetadata() as metadata:
         metadata.override = HttpResponse(404)
         monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
-        with pytest.raises(LoginError, match="it refused") as caught:
+        with pytest.raises(LoginError, match="access was refused") as caught:
             prove_identity(AUTH)
-    assert "run it on Google Cloud with a service account" in caught.value.hint
+    assert "run on Google Cloud with a service account" in caught.value.hint

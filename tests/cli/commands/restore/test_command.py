@@ -451,7 +451,7 @@ def test_a_backup_of_the_manager_is_waited_for(site: RestoreWorld, tmp_path: Pat
     options = ["--state", str(state)] if named else []
     answer = site.command("restore", "--latest", "--yes", *options)
     assert answer.code == 1
-    assert "the manager is about to begin or to end the run backup-1; wait for its end" in answer.complaint
+    assert "the manager is starting or finishing the run backup-1; wait for the run" in answer.complaint
     assert site.data == {"x": NEW, "y": NEW}
     os.close(held)
 

@@ -1,7 +1,8 @@
 # lifecycle: openbao/prod, for backup
-# - There is no retention policy: everything is kept, and no rule expires anything.
+# - There is no retention policy: all backups are kept, and no lifecycle rule expires any.
 
-# 1. The rules of the bucket. This replaces all existing rules: add those that you want to keep.
+# 1. Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to
+#    keep.
 cat > lifecycle.json <<'END'
 {
   "Rules": [

@@ -1,14 +1,16 @@
 # lifecycle: openbao/prod, for backup
-# - WARNING: a rule may delete the last good backups, if backups fail for as long as maxAge. The
-#   retention of bao-backup never does. Prefer it, and let rules expire objects later.
-# - WARNING: the rule also deletes pinned backups. To spare them, add bao-backup-expires: "true" to
-#   spec.backup.target.tags, and print the policies again.
-# - If the bucket keeps versions, expired objects stay as old versions. Another rule must delete
-#   those.
-# - The uploads of killed runs are invisible, and the store removes them after a week.
+# - WARNING: a lifecycle rule can delete the last good backups if backups keep failing for as long
+#   as maxAge. bao-backup's own retention never does. Prefer it, and set the rules to expire objects
+#   later.
+# - WARNING: the rule also deletes pinned backups. To protect them, add bao-backup-expires: "true"
+#   to spec.backup.target.tags, and print the policies again.
+# - If the bucket is versioned, expired objects remain as noncurrent versions. Add another rule to
+#   delete those.
+# - Unfinished uploads from killed runs are not visible, and the store removes them after a week.
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 
-# 1. The rules of the account. This replaces all existing rules: add those that you want to keep.
+# 1. Set the account's lifecycle rules. This replaces all existing rules, so add any that you want
+#    to keep.
 cat > lifecycle.json <<'END'
 {
   "rules": [

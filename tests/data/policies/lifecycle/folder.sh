@@ -1,3 +1,3 @@
 # lifecycle: openbao/prod, for backup
-# - There is no retention policy: everything is kept, and no rule expires anything.
-# - A folder has no lifecycle rules: runs and bao-backup prune apply the retention.
+# - There is no retention policy: all backups are kept, and no lifecycle rule expires any.
+# - Folders have no lifecycle rules: runs and bao-backup prune apply retention.

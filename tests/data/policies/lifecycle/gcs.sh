@@ -1,13 +1,16 @@
 # lifecycle: openbao/prod, for backup
-# - WARNING: a rule may delete the last good backups, if backups fail for as long as maxAge. The
-#   retention of bao-backup never does. Prefer it, and let rules expire objects later.
-# - WARNING: the rule also deletes backups that are pinned with --until. Without an end, bao-backup
-#   pin sets a temporary hold, which the rule respects. That needs the right storage.objects.update.
-# - If the bucket keeps versions, expired objects stay as old versions. Another rule must delete
-#   those.
-# - The uploads of killed runs are invisible, and the store removes them after a week.
+# - WARNING: a lifecycle rule can delete the last good backups if backups keep failing for as long
+#   as maxAge. bao-backup's own retention never does. Prefer it, and set the rules to expire objects
+#   later.
+# - WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end
+#   date, bao-backup pin sets a temporary hold, which the rule respects. That requires the
+#   storage.objects.update permission.
+# - If the bucket is versioned, expired objects remain as noncurrent versions. Add another rule to
+#   delete those.
+# - Unfinished uploads from killed runs are not visible, and the store removes them after a week.
 
-# 1. The rules of the bucket. This replaces all existing rules: add those that you want to keep.
+# 1. Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to
+#    keep.
 cat > lifecycle.json <<'END'
 {
   "rule": [

@@ -1,8 +1,9 @@
 # lifecycle: openbao/prod, for backup
-# - No rule can express keepDaily 7: a rule by age would delete backups that these keep. So there is
-#   none for ordinary backups, and runs or bao-backup prune must apply the retention.
+# - Lifecycle rules cannot express keepDaily 7: an age-based rule would delete backups that these
+#   settings keep. There is therefore no rule for ordinary backups; runs or bao-backup prune must
+#   apply retention.
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
-# 1. Abandoned uploads: MinIO has no rule for them, and removes them by itself, after a day by
-#    default.
+# 1. MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day
+#    by default.
 mc admin config set '<ALIAS>' api stale_uploads_expiry=24h

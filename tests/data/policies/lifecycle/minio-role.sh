@@ -1,14 +1,15 @@
 # lifecycle: openbao/prod, for backup
-# - WARNING: a rule may delete the last good backups, if backups fail for as long as maxAge. The
-#   retention of bao-backup never does. Prefer it, and let rules expire objects later.
-# - WARNING: the rule also deletes pinned backups. To spare them, add bao-backup-expires: "true" to
-#   spec.backup.target.tags, and print the policies again.
-# - If the bucket keeps versions, expired objects stay as old versions. Another rule must delete
-#   those.
+# - WARNING: a lifecycle rule can delete the last good backups if backups keep failing for as long
+#   as maxAge. bao-backup's own retention never does. Prefer it, and set the rules to expire objects
+#   later.
+# - WARNING: the rule also deletes pinned backups. To protect them, add bao-backup-expires: "true"
+#   to spec.backup.target.tags, and print the policies again.
+# - If the bucket is versioned, expired objects remain as noncurrent versions. Add another rule to
+#   delete those.
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
-# 1. The rules of the bucket, for MinIO's client; the same as XML, for others. This replaces all
-#    that it has: add those that are to stay.
+# 1. Set the bucket's lifecycle rules with the MinIO client; the XML file has the same rules for
+#    other stores. This replaces all existing rules, so add any that you want to keep.
 cat > lifecycle.json <<'END'
 {
   "Rules": [
@@ -53,6 +54,6 @@ cat > lifecycle.xml <<'END'
 END
 mc ilm rule import '<ALIAS>/backups' < lifecycle.json
 
-# 2. Abandoned uploads: MinIO has no rule for them, and removes them by itself, after a day by
-#    default.
+# 2. MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day
+#    by default.
 mc admin config set '<ALIAS>' api stale_uploads_expiry=24h

@@ -1,2 +1,2 @@
 # server: openbao/prod, for copy
-# - Nothing is needed: verify, list, show, download, prune and copy never ask the server.
+# - No policy is needed: verify, list, show, download, prune and copy never contact the server.

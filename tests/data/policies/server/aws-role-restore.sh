@@ -1,23 +1,23 @@
 # server: openbao/prod, for restore
-# - Run this in the root namespace, with permission to write policies and roles. Where bao is not
+# - Run this in the root namespace, with permission to write policies and roles. If bao is not
 #   installed, the commands use vault.
-# - The policy default is not needed: this policy contains the needed parts of it, and tokens are
-#   created without default. Anyone who can read a snapshot and has the unseal keys can read all
-#   secrets.
-# - The permission to read is for the safety backup, and to compare the server with the backup
-#   afterwards. Without it, the outcome may stay unknown. Do not give this role to anybody
-#   permanently: anyone who can restore can replace every policy of the server.
-# - secrets restore needs other permissions, which its --help lists. To restore an auth method with
-#   its restrictions, they include identity/entity-alias, identity/group-alias,
+# - The default policy is not needed: this policy includes the required parts of it, and tokens are
+#   created without it. Anyone who can read a snapshot and has the unseal keys can read all secrets.
+# - The read permission is for the safety backup, and for comparing the server with the backup
+#   afterwards. Without it, the outcome may remain unknown. Do not give this role to anyone
+#   permanently: anyone who can restore can replace every policy on the server.
+# - secrets restore needs different permissions, which its --help lists. To restore an auth method
+#   with its restrictions, they include identity/entity-alias, identity/group-alias,
 #   identity/mfa/login-enforcement and sys/quotas.
-# - The document names no role for restores, so name this login in the OpenBaoRestore, or log in and
-#   give the token to restore --token-file. restore --kubernetes needs a role: set
-#   spec.restore.jwtAuthRole, and print this again.
-# - A restore with force: true needs sys/storage/raft/snapshot-force, too (--force prints it).
+# - The document has no role for restores, so configure this login in the OpenBaoRestore, or log in
+#   and pass the token to restore --token-file. restore --kubernetes requires a role: set
+#   spec.restore.jwtAuthRole, and print this policy again.
+# - A restore with force: true also needs sys/storage/raft/snapshot-force (use --force to include
+#   it).
 
-# 1. The policy.
+# 1. Write the policy.
 cat > bao-restore.hcl <<'END'
-# A snapshot of the whole cluster: read to back up, update to restore.
+# Snapshots of the whole cluster: read is for backups, update is for restores.
 path "sys/storage/raft/snapshot" {
   capabilities = ["read", "update"]
 }
@@ -27,22 +27,22 @@ path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
 
-# Writes a marker that only other data lacks: it shows whether a restore happened.
+# Writes a marker that a restore erases, to detect whether the restore happened.
 path "sys/wrapping/wrap" {
   capabilities = ["update"]
 }
 
-# Reads the number of nodes, to show what is overwritten.
+# Reads the number of nodes, to show what will be overwritten.
 path "sys/storage/raft/configuration" {
   capabilities = ["read"]
 }
 
-# Revokes the token at the end.
+# Revokes the token when the run ends.
 path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# Reads the permissions of the token before anything begins.
+# Checks the token's permissions before starting.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }
@@ -50,7 +50,7 @@ END
 command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-restore bao-restore.hcl
 
-# 2. The auth method, unless it is enabled already.
+# 2. Enable the auth method, unless it is already enabled.
 if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
   bao auth enable -path=jwt-operator jwt
   bao write auth/jwt-operator/config \
@@ -58,7 +58,7 @@ if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
     bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
 fi
 
-# 3. The role: only for tokens with this subject and this audience.
+# 3. Create the role, restricted to tokens with this subject and audience.
 bao write auth/jwt-operator/role/bao-restore role_type=jwt user_claim=sub \
   bound_audiences=openbao-internal \
   bound_subject=system:serviceaccount:openbao:prod-restore-serviceaccount \

@@ -1,23 +1,22 @@
 # server: openbao/prod, for backup
-# - Run this in the root namespace, with permission to write policies and roles. Where bao is not
+# - Run this in the root namespace, with permission to write policies and roles. If bao is not
 #   installed, the commands use vault.
-# - The policy default is not needed: this policy contains the needed parts of it, and tokens are
-#   created without default. Anyone who can read a snapshot and has the unseal keys can read all
-#   secrets.
+# - The default policy is not needed: this policy includes the required parts of it, and tokens are
+#   created without it. Anyone who can read a snapshot and has the unseal keys can read all secrets.
 
-# 1. The policy.
+# 1. Write the policy.
 cat > bao-backup.hcl <<'END'
-# A snapshot of the whole cluster: read to back up, update to restore.
+# Snapshots of the whole cluster: read is for backups, update is for restores.
 path "sys/storage/raft/snapshot" {
   capabilities = ["read"]
 }
 
-# Revokes the token at the end.
+# Revokes the token when the run ends.
 path "auth/token/revoke-self" {
   capabilities = ["update"]
 }
 
-# Reads the permissions of the token before anything begins.
+# Checks the token's permissions before starting.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }
@@ -25,7 +24,7 @@ END
 command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-backup bao-backup.hcl
 
-# 2. The auth method, unless it is enabled already.
+# 2. Enable the auth method, unless it is already enabled.
 if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
   bao auth enable -path=jwt-operator jwt
   bao write auth/jwt-operator/config \
@@ -33,7 +32,7 @@ if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
     bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
 fi
 
-# 3. The role: only for tokens with this subject and this audience.
+# 3. Create the role, restricted to tokens with this subject and audience.
 bao write auth/jwt-operator/role/bao-backup role_type=jwt user_claim=sub \
   bound_audiences=openbao-internal \
   bound_subject=system:serviceaccount:openbao:prod-backup-serviceaccount token_policies=bao-backup \

@@ -1,14 +1,13 @@
 # server: openbao/prod, for backup
-# - Run this in the root namespace, with permission to write policies and roles. Where bao is not
+# - Run this in the root namespace, with permission to write policies and roles. If bao is not
 #   installed, the commands use vault.
-# - The policy default is not needed: this policy contains the needed parts of it, and tokens are
-#   created without default. Anyone who can read a snapshot and has the unseal keys can read all
-#   secrets.
-# - A configured token is never revoked, so it needs no permission for that.
+# - The default policy is not needed: this policy includes the required parts of it, and tokens are
+#   created without it. Anyone who can read a snapshot and has the unseal keys can read all secrets.
+# - A configured token is never revoked, so it needs no revoke permission.
 
-# 1. The policy.
+# 1. Write the policy.
 cat > bao-backup.hcl <<'END'
-# A snapshot of the whole cluster: read to back up, update to restore.
+# Snapshots of the whole cluster: read is for backups, update is for restores.
 path "sys/storage/raft/snapshot" {
   capabilities = ["read"]
 }
@@ -18,12 +17,12 @@ path "auth/token/lookup-self" {
   capabilities = ["read"]
 }
 
-# Renews a periodic token at each run, so that it does not expire.
+# Renews a periodic token on each run, so that it does not expire.
 path "auth/token/renew-self" {
   capabilities = ["update"]
 }
 
-# Reads the permissions of the token before anything begins.
+# Checks the token's permissions before starting.
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }
@@ -31,7 +30,8 @@ END
 command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-backup bao-backup.hcl
 
-# 2. A token. Move the file into the run's Secret: on a machine, to secrets/token/. Each backup
-#    renews it, so it expires only after 32 days without one.
+# 2. Create a token. Move the file into the run's Secret, which on a machine is the folder
+#    secrets/token/. Each backup renews the token, so it expires only after 32 days without a
+#    backup.
 umask 077
 bao token create -orphan -no-default-policy -policy=bao-backup -period=768h -field=token > token

@@ -1,9 +1,10 @@
 # store: s3://elsewhere/raft/openbao/prod/ of openbao/prod, for copy
-# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
-#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
-# fill in <USER>: the user whose keys the runs have
+# - If the bucket's default encryption uses a customer managed KMS key, you also need
+#   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
+#   this policy.
+# fill in <USER>: the user whose access keys the runs use
 
-# 1. What the user with the keys may do.
+# 1. Attach the policy to the user who owns the access keys.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",

@@ -1,8 +1,8 @@
 # store: s3://backups/it's all/openbao/prod/ of openbao/prod, for backup
-# - The key's own policy must allow access by IAM policies, or name the role.
-# fill in <USER>: the user whose keys the runs have
+# - The KMS key policy must allow access through IAM policies, or name the role.
+# fill in <USER>: the user whose access keys the runs use
 
-# 1. What the user with the keys may do.
+# 1. Attach the policy to the user who owns the access keys.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",

@@ -1,14 +1,15 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
-# - There is no retention policy, so the runs may not delete anything. If an uploaded backup is
-#   found to be damaged, it is reported, and stays without a receipt.
-# - The role of a machine or an ECS task needs the same policy, but another trust policy.
-# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
-#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
-# fill in <ACCOUNT>: the number of the AWS account
+# - There is no retention policy, so runs get no delete permission. If an uploaded backup turns out
+#   to be damaged, it is reported and left without a receipt.
+# - An instance role or ECS task role needs the same policy, but a different trust policy.
+# - If the bucket's default encryption uses a customer managed KMS key, you also need
+#   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
+#   this policy.
+# fill in <ACCOUNT>: the AWS account ID
 # fill in <ROLE>: the IAM role of the runs
 # fill in <EKS-CLUSTER>: the name of the EKS cluster
 
-# 1. Who may assume the role, with EKS Pod Identity: pods of this ServiceAccount.
+# 1. Allow pods of this ServiceAccount to assume the role through EKS Pod Identity.
 cat > store-trust.json <<'END'
 {
   "Version": "2012-10-17",
@@ -36,7 +37,7 @@ aws iam create-role --role-name '<ROLE>' --assume-role-policy-document file://st
 aws eks create-pod-identity-association --cluster-name '<EKS-CLUSTER>' --namespace openbao \
   --service-account prod-backup-serviceaccount --role-arn 'arn:aws-cn:iam::<ACCOUNT>:role/<ROLE>'
 
-# 2. What the role may do.
+# 2. Attach the policy to the role.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",

@@ -1,8 +1,9 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
-# - If the bucket's default encryption uses a KMS key of your own, kms:GenerateDataKey and
-#   kms:Decrypt on that key are needed, too. Set s3.sse and s3.kmsKeyId, and this policy has them.
+# - If the bucket's default encryption uses a customer managed KMS key, you also need
+#   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
+#   this policy.
 
-# 1. Who may assume the role: this ServiceAccount, with the token that its pods have for AWS.
+# 1. Allow this ServiceAccount to assume the role, using the AWS token of its pods.
 cat > store-trust.json <<'END'
 {
   "Version": "2012-10-17",
@@ -28,7 +29,7 @@ END
 aws iam create-role --role-name bao --path /backups/ --assume-role-policy-document \
   file://store-trust.json
 
-# 2. What the role may do.
+# 2. Attach the policy to the role.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",

@@ -1,15 +1,16 @@
 # store: the container backups of openbao/prod, for prune
-# - The container is the smallest scope of a role. If clusters must not see one another's backups,
+# - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
-# - No role limits an account key: it may do everything. A signature has its own permissions: racwl,
-#   with retention racwdl.
-# - The condition limits the permission to write to the receipts of backups that the store did not
-#   delete, and to a small object that shows the store's clock.
-# fill in <SUBSCRIPTION>: the id of the Azure subscription
+# - Roles do not restrict an account key, which has full access. A SAS token has its own
+#   permissions: it needs racwl, or racwdl with retention.
+# - The condition limits writes to the receipts of backups that the store did not delete, and to a
+#   small object that is used to read the store's clock.
+# fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
-# fill in <PRINCIPAL>: the object id of the runs' identity: az identity show --query principalId
+# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
 
-# 1. The role. If you may not create roles, use Storage Blob Data Contributor. It allows more.
+# 1. Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants
+#    more permissions.
 cat > store-role.json <<'END'
 {
   "Name": "bao-prune-openbao-prod",
@@ -30,7 +31,7 @@ cat > store-role.json <<'END'
 END
 az role definition create --role-definition @store-role.json
 
-# 2. Assigns the role, at this container, to the identity of the runs.
+# 2. Assign the role to the runs' identity, scoped to this container.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/.bao-backup-check-*'))
 END

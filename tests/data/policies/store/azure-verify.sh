@@ -1,18 +1,19 @@
 # store: the container backups of openbao/prod, for verify
-# - The container is the smallest scope of a role. If clusters must not see one another's backups,
+# - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
-# - No role limits an account key: it may do everything. A signature has its own permissions: racwl,
-#   with retention racwdl.
-# - The condition limits writing to receipts and the results of checks, and deleting to records of
-#   damage. Remove both permissions to only list, show and download.
-# fill in <ISSUER>: the URL of the issuer of the runs' tokens: kubectl get --raw
-#         /.well-known/openid-configuration | jq -r .issuer (or give --issuer)
-# fill in <SUBSCRIPTION>: the id of the Azure subscription
+# - Roles do not restrict an account key, which has full access. A SAS token has its own
+#   permissions: it needs racwl, or racwdl with retention.
+# - The condition limits writes to receipts and check results, and deletes to damage records. Remove
+#   both permissions if you only need list, show and download.
+# fill in <ISSUER>: the issuer URL of the runs' tokens: kubectl get --raw
+#         /.well-known/openid-configuration | jq -r .issuer (or pass --issuer)
+# fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
-# fill in <PRINCIPAL>: the object id of the runs' identity: az identity show --query principalId
+# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
 # fill in <IDENTITY>: the name of the runs' managed identity
 
-# 1. The role. If you may not create roles, use Storage Blob Data Contributor. It allows more.
+# 1. Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants
+#    more permissions.
 cat > store-role.json <<'END'
 {
   "Name": "bao-verify-openbao-prod",
@@ -33,7 +34,7 @@ cat > store-role.json <<'END'
 END
 az role definition create --role-definition @store-role.json
 
-# 2. Assigns the role, at this container, to the identity of the runs.
+# 2. Assign the role to the runs' identity, scoped to this container.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.verified-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.opened-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.drilled-*.json')) AND ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/delete'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json'))
 END
@@ -42,7 +43,7 @@ az role assignment create --role bao-verify-openbao-prod --scope \
   --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal --condition \
   @store-condition.txt --condition-version 2.0
 
-# 3. With Azure Workload Identity: this ServiceAccount can use the managed identity.
+# 3. With Azure Workload Identity: allow this ServiceAccount to use the managed identity.
 az identity federated-credential create --name bao-verify-openbao-prod --identity-name \
   '<IDENTITY>' --resource-group '<RESOURCE-GROUP>' --issuer '<ISSUER>' --subject \
   system:serviceaccount:openbao:prod-backup-serviceaccount --audiences api://AzureADTokenExchange

@@ -1,18 +1,18 @@
 # store: gs://elsewhere/openbao/prod/ of openbao/prod, for copy
-# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
-#   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
-#   bucket.
-# - storage.objects.delete is to replace a damaged copy, and to repeat unpin and accept.
-# fill in <PROJECT>: the id of the Google Cloud project
-# fill in <SERVICE-ACCOUNT>: the e-mail address of the runs' Google service account
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
+# - storage.objects.delete is needed to replace a damaged copy, and to replicate unpin and accept.
+# fill in <PROJECT>: the Google Cloud project ID
+# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
-# 1. Roles with only these permissions.
+# 1. Create roles with only the required permissions.
 gcloud iam roles create bao_copy_openbao_prod --project '<PROJECT>' --title 'bao-backup, copy' \
   --permissions storage.objects.create,storage.objects.get,storage.objects.delete
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
   --permissions storage.objects.list
 
-# 2. The first role is for objects below the prefix, the second for listing the bucket.
+# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
 cat > store-condition.json <<'END'
 {
   "title": "bao-copy-openbao-prod",
@@ -26,8 +26,8 @@ gcloud storage buckets add-iam-policy-binding gs://elsewhere --member \
   'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
   --condition=None
 
-# 3. On GKE, pods of this ServiceAccount can use the service account.
-#    target.workloadIdentity.serviceAccountAnnotations names it as iam.gke.io/gcp-service-account.
+# 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
+#    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.
 gcloud iam service-accounts add-iam-policy-binding '<SERVICE-ACCOUNT>' --role \
   roles/iam.workloadIdentityUser --member \
   'serviceAccount:<PROJECT>.svc.id.goog[openbao/prod-backup-serviceaccount]'

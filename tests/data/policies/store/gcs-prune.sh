@@ -1,13 +1,13 @@
 # store: gs://backups/openbao/prod/ of openbao/prod, for prune
-# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
-#   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
-#   bucket.
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
 # - storage.objects.create is for the receipts of backups that the store did not delete, and to
 #   compare the clocks.
-# fill in <PROJECT>: the id of the Google Cloud project
-# fill in <SERVICE-ACCOUNT>: the e-mail address of the runs' Google service account
+# fill in <PROJECT>: the Google Cloud project ID
+# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
-# 1. Roles with only these permissions.
+# 1. Create roles with only the required permissions.
 gcloud iam roles create bao_prune_openbao_prod --project '<PROJECT>' --title 'bao-backup, prune' \
   --permissions storage.objects.get,storage.objects.delete
 gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --title \
@@ -15,7 +15,8 @@ gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --tit
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
   --permissions storage.objects.list
 
-# 2. The first role is for objects below the prefix, the last for listing, the rest for some names.
+# 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
+#    the others for specific object names.
 cat > store-condition.json <<'END'
 {
   "title": "bao-prune-openbao-prod",

@@ -1,13 +1,13 @@
 # store: gs://backups/openbao/prod/ of openbao/prod, for verify
-# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
-#   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
-#   bucket.
-# - Create is for receipts and the results of checks, and delete for records of damage. Leave these
-#   roles out to only list, show and download.
-# fill in <PROJECT>: the id of the Google Cloud project
-# fill in <SERVICE-ACCOUNT>: the e-mail address of the runs' Google service account
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
+# - The create permission is for receipts and check results, and delete is for damage records. Omit
+#   these roles if you only need list, show and download.
+# fill in <PROJECT>: the Google Cloud project ID
+# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
-# 1. Roles with only these permissions.
+# 1. Create roles with only the required permissions.
 gcloud iam roles create bao_verify_openbao_prod --project '<PROJECT>' --title 'bao-backup, verify' \
   --permissions storage.objects.get
 gcloud iam roles create bao_verify_write_openbao_prod --project '<PROJECT>' --title \
@@ -17,7 +17,8 @@ gcloud iam roles create bao_verify_delete_openbao_prod --project '<PROJECT>' --t
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
   --permissions storage.objects.list
 
-# 2. The first role is for objects below the prefix, the last for listing, the rest for some names.
+# 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
+#    the others for specific object names.
 cat > store-condition.json <<'END'
 {
   "title": "bao-verify-openbao-prod",
@@ -51,8 +52,8 @@ gcloud storage buckets add-iam-policy-binding gs://backups --member \
   'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
   --condition=None
 
-# 3. On GKE, pods of this ServiceAccount can use the service account.
-#    target.workloadIdentity.serviceAccountAnnotations names it as iam.gke.io/gcp-service-account.
+# 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
+#    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.
 gcloud iam service-accounts add-iam-policy-binding '<SERVICE-ACCOUNT>' --role \
   roles/iam.workloadIdentityUser --member \
   'serviceAccount:<PROJECT>.svc.id.goog[openbao/prod-backup-serviceaccount]'

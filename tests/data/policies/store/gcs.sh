@@ -1,17 +1,17 @@
 # store: gs://backups/openbao/prod/ of openbao/prod, for backup
-# - Conditions need uniform bucket-level access. The permission to list shows the names in the whole
-#   bucket, because Google checks it at the bucket. To prevent that, give each cluster its own
-#   bucket.
-# - storage.objects.delete is for the retention, and to replace the object of an earlier start of
-#   the same run.
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
+# - storage.objects.delete is needed for retention, and to replace the object from an earlier
+#   attempt of the same run.
 
-# 1. Roles with only these permissions.
+# 1. Create roles with only the required permissions.
 gcloud iam roles create bao_backup_openbao_prod --project acme --title 'bao-backup, backup' \
   --permissions storage.objects.create,storage.objects.get,storage.objects.delete
 gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
   storage.objects.list
 
-# 2. The first role is for objects below the prefix, the second for listing the bucket.
+# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
 cat > store-condition.json <<'END'
 {
   "title": "bao-backup-openbao-prod",
@@ -25,8 +25,8 @@ gcloud storage buckets add-iam-policy-binding gs://backups --member \
   serviceAccount:bao@acme.iam.gserviceaccount.com --role projects/acme/roles/baoBackupList \
   --condition=None
 
-# 3. On GKE, pods of this ServiceAccount can use the service account.
-#    target.workloadIdentity.serviceAccountAnnotations names it as iam.gke.io/gcp-service-account.
+# 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
+#    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.
 gcloud iam service-accounts add-iam-policy-binding bao@acme.iam.gserviceaccount.com --role \
   roles/iam.workloadIdentityUser --member \
   'serviceAccount:acme.svc.id.goog[openbao/prod-backup-serviceaccount]'

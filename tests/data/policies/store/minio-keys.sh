@@ -1,11 +1,11 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for backup
-# - The commands are for MinIO. Other stores with IAM policies accept the same document, see their
-#   documentation. If such a store denies access to missing objects, as Ceph did until 2026, remove
-#   the condition of the statement List.
-# fill in <USER>: the user whose keys the runs have
+# - The commands are for MinIO. Other stores with IAM policies accept the same policy document; see
+#   their documentation. If such a store denies access to missing objects, as Ceph did until 2026,
+#   remove the condition from the List statement.
+# fill in <USER>: the user whose access keys the runs use
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
-# 1. What the user with the keys may do.
+# 1. Attach the policy to the user who owns the access keys.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",

@@ -43,7 +43,7 @@ WATCH_SECONDS, SILENT_SECONDS = 300, 90
 #: A watch that ends without an event in fewer seconds has failed.
 SHORTEST_WATCH = 5.0
 LONGEST_ANSWER = 400
-_WATCH_HINT = "check the API server, and that any proxy before it passes streams on"
+_WATCH_HINT = "check the API server, and that any proxy in front of it supports streaming responses"
 _METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 #: The API server takes JSON that is nested 10,000 deep. Python alone gives up at 1,000, and one such
 #: document would hide all others.
@@ -118,7 +118,7 @@ class KubernetesApi:
         Raises KubernetesRefusedError if the watch cannot go on from there, as when the version has expired.
         """
         path = path_of(kind, namespace)
-        doing = f"ask the Kubernetes API to watch {path}"
+        doing = f"watch {path} in the Kubernetes API"
         query = {name: value for name, value in selectors.items() if value} | {
             "watch": "true",
             "resourceVersion": since,
@@ -144,12 +144,12 @@ class KubernetesApi:
                     works_from = -inf
                     yield _event(doing, line)
         if time.monotonic() < works_from:
-            raise KubernetesUnreachableError(doing, "the watch ended at once", hint=_WATCH_HINT)
+            raise KubernetesUnreachableError(doing, "the watch closed immediately", hint=_WATCH_HINT)
 
     async def versions(self, kind: Kind, namespace: str, selector: str) -> tuple[str, dict[str, str]]:
         """The version of the data, and that of each object by uid. One request, for metadata alone."""
         path, query = path_of(kind, namespace), {"labelSelector": selector} if selector else {}
-        with self._translated(f"ask the Kubernetes API to GET {path}"):
+        with self._translated(f"GET {path} in the Kubernetes API"):
             answer = await self._send("GET", path, query, accept=_METADATA, _request_timeout=self._timeout)
             listed = msgspec.json.decode(answer.data, type=_Versions)
         return listed.metadata.version, {e.metadata.uid: e.metadata.version for e in listed.items or ()}
@@ -157,7 +157,7 @@ class KubernetesApi:
     async def last_log_line(self, namespace: str, pod: str) -> str:
         """The last line that the pod has logged, or its beginning."""
         path, query = f"{path_of(PODS, namespace, pod)}/log", {"tailLines": "1", "limitBytes": "2000"}
-        with self._translated(f"ask the Kubernetes API to GET {path}"):
+        with self._translated(f"GET {path} in the Kubernetes API"):
             answer = await self._send("GET", path, query, _request_timeout=self._timeout)
             return str(answer.data.decode(errors="replace"))
 
@@ -182,7 +182,7 @@ class KubernetesApi:
         except KubernetesDeniedError as denied:
             with suppress(KubernetesDeniedError):  # the identity itself is not accepted
                 if not await self.serves(kind):
-                    raise KubernetesMissingError(denied.doing, "its CRD is not installed") from None
+                    raise KubernetesMissingError(denied.doing, "the CRD is not installed") from None
             raise
 
     async def create(self, kind: Kind, namespace: str, body: Json) -> Json:
@@ -224,7 +224,7 @@ class KubernetesApi:
         query: Mapping[str, str] | None = None,
         form: str = "application/json",
     ) -> Json:
-        doing = f"ask the Kubernetes API to {method} {path}"
+        doing = f"{method} {path} in the Kubernetes API"
         with self._translated(doing):
             answer = await self._send(
                 method, path, query or {}, form, body=body, _request_timeout=self._timeout
@@ -255,13 +255,13 @@ class KubernetesApi:
             # The library's error has the request's headers in it, with the token.
             raise KubernetesUnreachableError(doing, self._why(error)) from None
         except RecursionError:
-            raise KubernetesUnreachableError(doing, "the answer is nested too deeply") from None
+            raise KubernetesUnreachableError(doing, "the response is nested too deeply") from None
         except (TimeoutError, aiohttp.ClientError, OSError, msgspec.DecodeError) as error:
             raise KubernetesUnreachableError(doing, self._why(error)) from error
 
     def _why(self, error: BaseException) -> str:
         if isinstance(error, TimeoutError):
-            return f"no answer within {self._timeout:g} s"
+            return f"no response within {self._timeout:g} s"
         if isinstance(error, OSError) and error.strerror:
             return error.strerror.lower()
         return type(error).__name__
@@ -287,7 +287,7 @@ def translate(doing: str, status: int, body: bytes | str | None) -> KubernetesEr
         kind = KubernetesTerminatingError
     fields = ", ".join(cause.field for cause in causes if cause.field not in answer.message)
     words = " ".join(part for part in (one_line(answer.message), f"({fields})" if fields else "") if part)
-    return kind(doing, (words or f"it answered {status}")[:LONGEST_ANSWER])
+    return kind(doing, (words or f"the API server returned {status}")[:LONGEST_ANSWER])
 
 
 class _Cause(msgspec.Struct):
@@ -339,9 +339,12 @@ def _event(doing: str, line: bytearray) -> tuple[str, Json]:
     try:
         event = msgspec.json.decode(line, type=_Event)
     except (msgspec.DecodeError, RecursionError):
-        raise _lost(doing, "an event cannot be read") from None
+        raise _lost(doing, "an event could not be parsed") from None
     if event.type == "ERROR":
-        raise _lost(doing, one_line(str(event.object.get("message", "it sent an error")))[:LONGEST_ANSWER])
+        raise _lost(
+            doing,
+            one_line(str(event.object.get("message", "the API server sent an error event")))[:LONGEST_ANSWER],
+        )
     return event.type, event.object
 
 

@@ -38,14 +38,16 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(shown_name, named)))}"
     files = existing_files(kubeconfig)
     if not files and (kubeconfig or context or IN_POD not in os.environ):
-        raise ConfigurationError(doing, "there is no such file", hint="name another with --kubeconfig")
+        raise ConfigurationError(doing, "the file does not exist", hint="pass another file with --kubeconfig")
     try:
         if files:
             found = await Kubeconfig(files, context).load()
         else:
             load_incluster_config(client_configuration=found)  # type: ignore[no-untyped-call]
     except UNREADABLE as error:
-        hint = "name a kubeconfig with --kubeconfig, and one of its contexts with --context"
+        hint = (
+            "check the kubeconfig, or select another file with --kubeconfig or another context with --context"
+        )
         raise ConfigurationError(doing, why_unread(error), hint=hint) from error
     found.connection_pool_maxsize = (
         0  # no limit: each watch holds a connection, and callers bound their calls
@@ -72,9 +74,9 @@ def _proxy(url: str, of_kubeconfig: str | None) -> str | None:
     """The URL of the proxy. As for kubectl, NO_PROXY does not apply to that of a kubeconfig."""
     proxy = read_proxy("the kubeconfig", of_kubeconfig) if of_kubeconfig else proxy_for(url, all_proxy=False)
     if proxy and proxy.socks:  # the library would speak HTTP to it
-        why = "the Kubernetes client cannot use a SOCKS proxy"
+        why = "the Kubernetes client does not support SOCKS proxies"
         hint = "use an HTTP proxy, or add the API server to NO_PROXY"
-        raise ConfigurationError(f"use the proxy {proxy} of {proxy.source}", why, hint=hint)
+        raise ConfigurationError(f"use the proxy {proxy} from {proxy.source}", why, hint=hint)
     return proxy.url if proxy else None
 
 

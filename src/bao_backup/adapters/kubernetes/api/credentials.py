@@ -30,7 +30,7 @@ LARGEST_ANSWER = 250_000_000
 def check_size(size: int) -> None:
     """Raise OSError if an answer is too large."""
     if size > LARGEST_ANSWER:
-        raise OSError(errno.EMSGSIZE, f"the answer is larger than the limit of {LARGEST_ANSWER:,} bytes")
+        raise OSError(errno.EMSGSIZE, f"the response exceeds the limit of {LARGEST_ANSWER:,} bytes")
 
 
 class _LimitedResponse(ClientResponse):
@@ -120,7 +120,7 @@ class RenewingTransport:
             async with asyncio.timeout(TIMEOUT):
                 login = await self._login.source.load()
             if login.host != self._login.host:
-                _warn("its context names another server, which counts after a restart")
+                _warn("the context now points to another server, which takes effect after a restart")
                 return
             login.proxy, login.connection_pool_maxsize = (
                 self._login.proxy,
@@ -147,6 +147,4 @@ def _identity(login: Login) -> object:
 
 
 def _warn(why: str) -> None:
-    logging.getLogger("kubernetes_asyncio").error(
-        "the credentials of the kubeconfig are not renewed: %s", why
-    )
+    logging.getLogger("kubernetes_asyncio").error("cannot renew the kubeconfig's credentials: %s", why)

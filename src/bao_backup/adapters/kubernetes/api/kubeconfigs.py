@@ -67,11 +67,11 @@ class Kubeconfig:
         loaded = {file: load_yaml(self._read(file, "the kubeconfig"), loader) for file in self._files}
         contents = {file: each[0] for file, each in loaded.items() if each and each[0]}
         if not contents:
-            raise ConfigException("it is empty")
+            raise ConfigException("the kubeconfig is empty")
         current = (content.get("current-context") for content in contents.values())
         self._context = self._context or next(filter(None, current), "")
         if not self._context:
-            raise ConfigException("it has no current-context")
+            raise ConfigException("current-context is not set")
         context, _ = _entry(contents, "context", self._context)
         cluster, cluster_file = _entry(contents, "cluster", context.get("cluster"))
         user, user_file = _entry(contents, "user", context.get("user"), needed=False)
@@ -107,7 +107,7 @@ class Kubeconfig:
                 continue
             # Behind the folder, the value would pass as a path.
             if not os.path.exists(folder / user[field]) and may_be_secret(user[field]):
-                raise ConfigException(f"its {field} {shown_name(user[field])} does not exist in {folder}")
+                raise ConfigException(f"{field} {shown_name(user[field])} does not exist in {folder}")
         if "tokenFile" in user:
             file = folder / user.pop("tokenFile")
             if "token" not in user or os.path.exists(file):
@@ -169,7 +169,7 @@ def _entry(
             if each["name"] == name:
                 return each.get(kind) or {}, file
     if needed:
-        raise ConfigException(f"it has no {kind} {name!r}")
+        raise ConfigException(f"the kubeconfig has no {kind} {name!r}")
     return {}, next(iter(contents))
 
 
@@ -181,5 +181,5 @@ def _impersonation(user: dict[str, Any]) -> list[tuple[str, str]]:
             raise ConfigException("expected lists in as-groups and as-user-extra")
         headers += [(f"Impersonate-{name}", str(each)) for each in values]
     if headers and "as" not in user:
-        raise ConfigException("as-groups, as-uid and as-user-extra need a user in `as`")
+        raise ConfigException("as-groups, as-uid and as-user-extra require a user in `as`")
     return [("Impersonate-User", str(user["as"])), *headers] if "as" in user else []

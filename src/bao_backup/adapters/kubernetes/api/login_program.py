@@ -29,11 +29,11 @@ async def run_login_program(program: Mapping[str, Any]) -> dict[str, str]:
     """
     for field in ("command", "apiVersion"):
         if not program.get(field):
-            raise ConfigException(f"its login program has no {field}")
+            raise ConfigException(f"the exec plugin has no {field}")
     name, mode = str(program["command"]), program.get("interactiveMode") or "IfAvailable"
     interactive = mode != "Never" and os.isatty(0) and os.isatty(2)
     if mode == "Always" and not interactive:
-        raise ConfigException(f"its login program {name} needs a terminal (interactiveMode: Always)")
+        raise ConfigException(f"the exec plugin {name} requires a terminal (interactiveMode: Always)")
     request = {
         "apiVersion": program["apiVersion"],
         "kind": "ExecCredential",
@@ -56,7 +56,7 @@ async def run_login_program(program: Mapping[str, Any]) -> dict[str, str]:
         await process.wait()
         raise
     if process.returncode:
-        raise ConfigException(f"its login program {name} exited with {process.returncode}")
+        raise ConfigException(f"the exec plugin {name} exited with {process.returncode}")
     return _parse_credentials(output, name, program["apiVersion"])
 
 
@@ -69,11 +69,11 @@ def _parse_credentials(output: bytes, name: str, version: str) -> dict[str, str]
             status.get(field) or "" for field in ("token", "clientCertificateData", "clientKeyData")
         )
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise ConfigException(f"its login program {name} printed no ExecCredential") from None
+        raise ConfigException(f"the exec plugin {name} did not print an ExecCredential") from None
     if credential.get("apiVersion") != version:
-        raise ConfigException(f"its login program {name} answered with another apiVersion than {version}")
+        raise ConfigException(f"the exec plugin {name} returned an apiVersion other than {version}")
     if bool(certificate) != bool(key) or not (token or key):
-        raise ConfigException(f"its login program {name} printed neither a token nor a certificate with key")
+        raise ConfigException(f"the exec plugin {name} returned neither a token nor a certificate and key")
     fields = {"token": token} if token else {}
     if key:
         fields["client-certificate-data"] = b64encode(certificate.encode()).decode()

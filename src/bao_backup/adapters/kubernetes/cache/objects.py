@@ -78,7 +78,7 @@ class ObjectCache:
         """The cluster. Raises InternalError if it is not in the cache."""
         cached = self.document(uid)
         if cached is None:
-            raise InternalError(f"find the cluster {uid}", "there is none of this uid")
+            raise InternalError(f"find the cluster {uid}", "no object has this UID")
         return cached
 
     def document(self, uid: str) -> CachedCluster | None:
@@ -118,7 +118,7 @@ class ObjectCache:
         """The restore. Raises InternalError if it is not in the cache."""
         cached = self._restores.get(uid)
         if cached is None:
-            raise InternalError(f"find the restore {uid}", "there is none of this uid")
+            raise InternalError(f"find the restore {uid}", "no object has this UID")
         return cached
 
     def find_restore(self, uid: str) -> CachedRestore | None:

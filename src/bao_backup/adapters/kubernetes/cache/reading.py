@@ -67,7 +67,7 @@ async def find_named(api: KubernetesApi, cluster: str, warn: Callable[[str], Non
         return await find_cluster(api, api.namespace, name)
     with suppress(KubernetesMissingError, KubernetesDeniedError):
         await find_cluster(api, api.namespace, name)
-        warn(f"{name} means default/{name}; write {api.namespace}/{name} for the context's namespace")
+        warn(f"{name} means default/{name}; use {api.namespace}/{name} for the context's namespace")
     return found
 
 
@@ -116,8 +116,8 @@ async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
         return quoted(await api.last_log_line(namespace, pod["metadata"]["name"])) or "it has started"
     except KubernetesError:
         return (
-            "it is under way, or waits for a leader, as at a sealed server; "
-            f"kubectl -n {namespace} logs job/{job} says which"
+            "it is running, or waiting for a leader (for example, at a sealed server); to see which, run "
+            f"kubectl -n {namespace} logs job/{job}"
         )
 
 
@@ -153,6 +153,6 @@ def _require_annotations(clusters: Iterable[CachedCluster], denied: KubernetesDe
         if cached.annotation_lacks_run(datetime.now(UTC) - ANNOTATED_WITHIN):
             raise KubernetesDeniedError(
                 f"read the status of {cached.namespace}/{cached.name}",
-                f"a part of it is in a Lease: {denied.why}",
-                hint="allow get and list on leases in this namespace",
+                f"part of the status is stored in a Lease: {denied.why}",
+                hint="grant get and list on leases in this namespace",
             ) from denied

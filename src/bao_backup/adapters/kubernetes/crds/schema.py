@@ -167,7 +167,7 @@ def _scalar(kind: inspect.Type) -> Schema:
             return {"type": "string", "format": "date-time", **_given(pattern=_ZONE if zoned else None)}
         case inspect.AnyType():
             return {KEPT: True}
-    raise InternalError("make a schema", f"{kind} has no schema")
+    raise InternalError("generate a schema", f"{kind} has no schema")
 
 
 def _with_spellings(schema: Schema) -> Schema:

@@ -62,7 +62,7 @@ def explain_mount(text: str, spec: PodSpec, run: str) -> RunExplanation:
         volume = _VOLUME.search(text)
         secrets = _secrets_of(spec, volume["volume"] if volume else "")
         return _no_key(key["key"], " or ".join(secrets), run)
-    return RunExplanation(reason="VolumeNotMounted", summary=f"start {run}: {quoted(text)}")
+    return RunExplanation(reason="VolumeNotMounted", summary=f"cannot start {run}: {quoted(text)}")
 
 
 def explain_container_config(text: str, run: str) -> RunExplanation:
@@ -73,14 +73,14 @@ def explain_container_config(text: str, run: str) -> RunExplanation:
     key = _NO_KEY_IN_VARIABLE.search(text)
     if key is not None:
         return _no_key(key["key"], key["secret"], run)
-    return RunExplanation(reason="ContainerRefused", summary=f"start {run}: {quoted(text)}")
+    return RunExplanation(reason="ContainerRefused", summary=f"cannot start {run}: {quoted(text)}")
 
 
 def explain_image(text: str, image: str, run: str) -> RunExplanation:
     """Explain an image that the kubelet cannot pull."""
     return RunExplanation(
         reason="ImageNotFound",
-        summary=f'start {run}: its node cannot get the image "{image}": {quoted(text)}',
+        summary=f'cannot start {run}: the node cannot pull the image "{image}": {quoted(text)}',
     )
 
 
@@ -100,7 +100,7 @@ def explain_refused_pod(text: str, run: str) -> RunExplanation:
         return _no_service_account(missing["account"], run)
     why = _REFUSED.sub("", text, count=1)
     return RunExplanation(
-        reason="PodRefused", summary=f"start {run}: the API server refuses its pod: {quoted(why)}"
+        reason="PodRefused", summary=f"cannot start {run}: the API server rejected the pod: {quoted(why)}"
     )
 
 
@@ -108,20 +108,24 @@ def _missing(text: str, run: str) -> RunExplanation | None:
     secret = _NO_SECRET.search(text)
     if secret is not None:
         return RunExplanation(
-            reason="SecretNotFound", summary=f'start {run}: there is no Secret "{secret["secret"]}"'
+            reason="SecretNotFound",
+            summary=f'cannot start {run}: the Secret "{secret["secret"]}" does not exist',
         )
     account = _NO_SERVICE_ACCOUNT.search(text)
     return _no_service_account(account["account"], run) if account is not None else None
 
 
 def _no_key(key: str, secret: str, run: str) -> RunExplanation:
-    where = f'the Secret "{secret}"' if secret else "the Secret that it mounts"
-    return RunExplanation(reason="SecretKeyNotFound", summary=f'start {run}: {where} has no key "{key}"')
+    where = f'the Secret "{secret}"' if secret else "the mounted Secret"
+    return RunExplanation(
+        reason="SecretKeyNotFound", summary=f'cannot start {run}: {where} has no key "{key}"'
+    )
 
 
 def _no_service_account(name: str, run: str) -> RunExplanation:
     return RunExplanation(
-        reason="ServiceAccountNotFound", summary=f'start {run}: there is no ServiceAccount "{name}"'
+        reason="ServiceAccountNotFound",
+        summary=f'cannot start {run}: the ServiceAccount "{name}" does not exist',
     )
 
 

@@ -89,7 +89,7 @@ def _explain_waiting(
         marks = (waiting.message,)
     elif waiting.reason in CREATION:
         explanation = RunExplanation(
-            reason="ContainerRefused", summary=f"start {run}: {quoted(waiting.message)}"
+            reason="ContainerRefused", summary=f"cannot start {run}: {quoted(waiting.message)}"
         )
         marks = (waiting.message,)
     else:
@@ -133,7 +133,7 @@ def _explain_attachment(job: Job, events: Sequence[Event]) -> StartFailure | Non
     failed = [event for event in events if event.reason == "FailedAttachVolume"]
     if not failed or any(event.reason in {*_PAST_VOLUMES, "SuccessfulAttachVolume"} for event in events):
         return None
-    summary = f"start {job.metadata.name}: {quoted(failed[-1].message)}"
+    summary = f"cannot start {job.metadata.name}: {quoted(failed[-1].message)}"
     explanation = RunExplanation(reason="VolumeNotMounted", summary=summary)
     return StartFailure(explanation=explanation, since=failed[0].first, lasting=_has_fallback(job))
 
@@ -148,7 +148,7 @@ def _explain_sandbox(job: Job, events: Iterable[Event]) -> StartFailure | None:
     failed = [event for event in events if event.reason == "FailedCreatePodSandBox"]
     if not failed:
         return None
-    summary = f"start {job.metadata.name}: {quoted(failed[-1].message)}"
+    summary = f"cannot start {job.metadata.name}: {quoted(failed[-1].message)}"
     return StartFailure(
         explanation=RunExplanation(reason="PodNotStarted", summary=summary),
         since=failed[0].first,
@@ -168,7 +168,9 @@ def _explain_scheduling(job: Job, pod: Pod | None, events: Iterable[Event]) -> S
         text, since = failed[-1].message, failed[0].first
     else:
         return None
-    explanation = RunExplanation(reason="Unschedulable", summary=f"start {job.metadata.name}: {quoted(text)}")
+    explanation = RunExplanation(
+        reason="Unschedulable", summary=f"cannot start {job.metadata.name}: {quoted(text)}"
+    )
     # The scheduler names a claim that is missing or unbound, or a volume whose node is gone.
     lasting = _has_fallback(job) and "volume" in text.lower()
     return StartFailure(explanation=explanation, since=since, lasting=lasting)

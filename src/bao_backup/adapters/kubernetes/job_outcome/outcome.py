@@ -123,7 +123,7 @@ def why_pending(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[Js
         return None
     explanation = failure.explanation
     message = explanation.message_of_pending_restore if _restores(read) else explanation.message
-    return Blocked(reason=explanation.reason, message=f"cannot {message}")
+    return Blocked(reason=explanation.reason, message=message)
 
 
 def _start_failure(job: Job, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> StartFailure | None:
@@ -234,7 +234,8 @@ def _unknown_result(reported: Result, inferred: Result) -> Result:
     message = inferred.message
     if reported.reason != inferred.reason:
         message = (
-            f"{message}; another pod of the run ended with {reported.reason}, and knows nothing of this one"
+            f"{message}; another pod of this run ended with {reported.reason}, which says nothing about "
+            "what this pod did"
         )
     return replace(
         inferred, message=message, exit_code=RestoreUnknownError.exit_code, safety_key=reported.safety_key

@@ -23,16 +23,18 @@ _QUERY = re.compile(r"(://[^\s?\"']*)\?[^\s\"']*")
 
 #: Hints for restores: their documents have other fields, and a restore is never retried.
 _HINTS_OF_RESTORES = {
-    "ImageNotFound": "correct spec.image, or let the nodes pull it: registry, network, imagePullSecrets",
-    "ServiceAccountNotFound": "create it, or correct spec.jobTemplate.serviceAccountName",
-    "PodRefused": "change the rule that refuses it, or spec.jobTemplate so that it fits",
-    "ContainerRefused": "correct spec.image and spec.jobTemplate so that the container may start",
-    "Unschedulable": "add room, or correct spec.jobTemplate: resources, nodeSelector, tolerations",
+    "ImageNotFound": (
+        "correct spec.image, or check that the nodes can pull it: registry, network, imagePullSecrets"
+    ),
+    "ServiceAccountNotFound": "create the ServiceAccount, or correct spec.jobTemplate.serviceAccountName",
+    "PodRefused": "change spec.jobTemplate to satisfy the rule that rejects the pod, or change that rule",
+    "ContainerRefused": "correct spec.image and spec.jobTemplate so that the container can start",
+    "Unschedulable": "add node capacity, or correct spec.jobTemplate: resources, nodeSelector, tolerations",
     "OutOfMemory": "raise spec.jobTemplate.resources.limits.memory",
-    "Evicted": "give it requests or a priorityClassName",
-    "NodeLost": "look at the node",
-    "PodDeleted": "was it deleted by hand, or its node drained?",
-    "DeadlineExceeded": "raise spec.activeDeadlineSeconds, or look for what is slow",
+    "Evicted": "give the pod resource requests or a priorityClassName",
+    "NodeLost": "check the node",
+    "PodDeleted": "check whether the pod was deleted manually or its node was drained",
+    "DeadlineExceeded": "raise spec.activeDeadlineSeconds, or find out what is slow",
 }
 #: With these reasons, the executor never started: nothing was sent to any server.
 NEVER_BEGAN = frozenset(
@@ -68,7 +70,7 @@ class RunExplanation(Value, frozen=True, kw_only=True):
     @property
     def message_of_restore(self) -> str:
         """The same for a restore's run."""
-        began = "" if self.reason not in NEVER_BEGAN else "; then make another OpenBaoRestore"
+        began = "" if self.reason not in NEVER_BEGAN else "; then create a new OpenBaoRestore"
         return f"{self.message_of_pending_restore}{began}"
 
     @property

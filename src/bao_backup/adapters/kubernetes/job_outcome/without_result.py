@@ -61,7 +61,9 @@ def _explain_first_container(job: Job, pod: Pod) -> RunExplanation | None:
         return None
     return RunExplanation(
         reason="ContainerRefused",
-        summary=f"start {job.metadata.name}: no server's program in the image {pod.image_of(name)}",
+        summary=(
+            f"cannot start {job.metadata.name}: no server binary was found in the image {pod.image_of(name)}"
+        ),
         hint="restoreTest.server.image needs sh, cp, and bao or vault on its PATH",
     )
 
@@ -73,23 +75,21 @@ def _explain_container(job: Job, pod: Pod) -> RunExplanation | None:
     if end.reason == "OOMKilled":
         return _explain_out_of_memory(job, pod)
     if end.reason in NOT_BEGUN:
-        return RunExplanation(reason="ContainerRefused", summary=f"start {run}: {quoted(end.message)}")
+        return RunExplanation(reason="ContainerRefused", summary=f"cannot start {run}: {quoted(end.message)}")
     return None
 
 
 def _explain_out_of_memory(job: Job, pod: Pod) -> RunExplanation:
     container = next((c for c in pod.spec.containers if c.name == job.container.name), job.container)
     limit = (container.resources.limits or {}).get("memory")
-    summary = f"run {job.metadata.name}: it was killed for "
+    summary = f"cannot finish {job.metadata.name}: the container was killed "
     if limit is None:
         return RunExplanation(
             reason="OutOfMemory",
-            summary=f"{summary}its memory, and has no limit of its own: the node had none left",
-            hint="give it spec.backup.jobTemplate.resources: requests and limits of memory",
+            summary=f"{summary}because the node ran out of memory (no memory limit is set)",
+            hint="set memory requests and limits in spec.backup.jobTemplate.resources",
         )
-    return RunExplanation(
-        reason="OutOfMemory", summary=f"{summary}using more memory than its limit of {limit}"
-    )
+    return RunExplanation(reason="OutOfMemory", summary=f"{summary}for exceeding its memory limit of {limit}")
 
 
 def _explain_pod(job: Job, pod: Pod, now: datetime) -> RunExplanation | None:
@@ -103,18 +103,20 @@ def _explain_pod(job: Job, pod: Pod, now: datetime) -> RunExplanation | None:
     if target is not None or pod.status.reason in _EVICTED:
         words = quoted(pod.status.message or (target.message if target is not None else "") or "")
         return RunExplanation(
-            reason="Evicted", summary=f"run {run}: it was evicted from node {node}: {words}"
+            reason="Evicted", summary=f"cannot finish {run}: the pod was evicted from node {node}: {words}"
         )
     if pod.status.phase == "Failed" and pod.status.reason and not pod.status.container_statuses:
         # The kubelet did not admit it: OutOfcpu, NodeAffinity, UnexpectedAdmissionError, …
         words = quoted(f"{pod.status.reason}: {pod.status.message}")
-        return RunExplanation(reason="PodNotStarted", summary=f"start {run}: node {node} refused it: {words}")
+        return RunExplanation(
+            reason="PodNotStarted", summary=f"cannot start {run}: node {node} rejected the pod: {words}"
+        )
     return None
 
 
 def _node_lost(run: str, node: str, words: str) -> RunExplanation:
     ending = f": {words}" if words else ""
-    return RunExplanation(reason="NodeLost", summary=f"run {run}: its node {node} is lost{ending}")
+    return RunExplanation(reason="NodeLost", summary=f"cannot finish {run}: node {node} was lost{ending}")
 
 
 def _explain_by_events(job: Job, pod: Pod | None, events: Sequence[Event]) -> RunExplanation | None:
@@ -125,11 +127,12 @@ def _explain_by_events(job: Job, pod: Pod | None, events: Sequence[Event]) -> Ru
     for event in reversed([each for each in events if each.involved_object.kind == "Pod"]):
         if event.reason == "TaintManagerEviction" and event_messages.marks_for_deletion(event.message):
             return RunExplanation(
-                reason="NodeLost", summary=f"run {run}: its node was lost, and its pod is deleted"
+                reason="NodeLost",
+                summary=f"cannot finish {run}: the node was lost, and the pod is being deleted",
             )
         if event.reason in ("Evicted", "Preempted", "Preempting"):
             return RunExplanation(
-                reason="Evicted", summary=f"run {run}: its pod was evicted: {quoted(event.message)}"
+                reason="Evicted", summary=f"cannot finish {run}: the pod was evicted: {quoted(event.message)}"
             )
     return None
 
@@ -154,7 +157,7 @@ def _explain_deadline(job: Job) -> RunExplanation | None:
     if condition is None or condition.reason != "DeadlineExceeded":
         return None
     limit = timedelta(seconds=job.spec.active_deadline_seconds or 0)
-    summary = f"run {job.metadata.name}: not finished within {format_duration(limit)}"
+    summary = f"cannot finish {job.metadata.name}: the deadline of {format_duration(limit)} was exceeded"
     return RunExplanation(reason="DeadlineExceeded", summary=summary)
 
 
@@ -164,19 +167,24 @@ def _explain_missing_result(job: Job, pod: Pod | None) -> RunExplanation:
         if job.condition("Complete"):
             return RunExplanation(
                 reason="NoResult",
-                summary=f"run {run}: it ended well, but its pod is gone, and its result with it",
-                hint="bao-backup list shows whether its backup is there",
+                summary=f"cannot read the result of {run}: the Job completed, but its pod no longer exists",
+                hint="run bao-backup list to see whether the backup was stored",
             )
         return RunExplanation(
-            reason="PodDeleted", summary=f"run {run}: its pod is gone, and its result with it"
+            reason="PodDeleted", summary=f"cannot read the result of {run}: the pod no longer exists"
         )
     if pod.metadata.deletion_timestamp is not None:
-        return RunExplanation(reason="PodDeleted", summary=f"run {run}: its pod was deleted while it ran")
+        return RunExplanation(
+            reason="PodDeleted", summary=f"cannot finish {run}: the pod was deleted while it was running"
+        )
     end = end_of(job, pod)
     if end is None or end.reason == _UNKNOWN:
-        return RunExplanation(reason="NoResult", summary=f"run {run}: its pod ended, and nothing says how")
+        return RunExplanation(
+            reason="NoResult",
+            summary=f"cannot read the result of {run}: the pod ended without an exit status",
+        )
     return RunExplanation(
-        reason="NoResult", summary=f"run {run}: its container ended {_ending(end)} without a result"
+        reason="NoResult", summary=f"cannot finish {run}: the container ended {_ending(end)} without a result"
     )
 
 

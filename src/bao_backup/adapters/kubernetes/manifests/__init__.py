@@ -101,7 +101,7 @@ def _admit(document: OpenBaoCluster | OpenBaoRestore, violations: tuple[Problem,
     """Raise DocumentError if the document asks for more than the installer allows."""
     if violations:
         name = f"{document.metadata.namespace}/{document.metadata.name}"
-        raise DocumentError(f"make a Job from the document {name}", violations)
+        raise DocumentError(f"create a Job from the document {name}", violations)
 
 
 def _objects(work: JobWork, options: JobOptions) -> RunObjects:

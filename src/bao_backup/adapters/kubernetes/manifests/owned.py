@@ -39,7 +39,7 @@ def metadata(
     """
     document, cluster = work.cluster, work.cluster.metadata
     if not cluster.uid:
-        raise InternalError(f"make {name}", "the document has no uid, so it is not from Kubernetes")
+        raise InternalError(f"create {name}", "the document has no UID, so it did not come from Kubernetes")
     made: Manifest = {
         "name": name,
         "namespace": cluster.namespace,

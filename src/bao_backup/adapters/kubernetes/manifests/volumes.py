@@ -88,7 +88,7 @@ def _for_server(work: JobWork) -> list[MountedVolume]:
 
 def _login_secret(work: JobWork) -> str:
     if not work.login_secret:
-        raise InternalError("mount the login", "the document names no Secret for it")
+        raise InternalError("mount the login credentials", "the document names no Secret for them")
     return work.login_secret
 
 

@@ -112,7 +112,7 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
     """A backup of this cluster. `settings` were made for it."""
     backup = document.spec.backup
     if backup is None:
-        raise InternalError("make the objects of a run", "the document has no spec.backup")
+        raise InternalError("create the objects for a run", "the document has no spec.backup")
     environment = of_backup.to_environment(settings)
     if settings.target.role_arn:
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
@@ -144,7 +144,9 @@ def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> 
     """The task in the Job's name, such as a check. It has the same identity as the cluster's backups."""
     task, backup = task_of_run(name), document.spec.backup
     if task is None or backup is None:
-        raise InternalError(f"make the Job {name}", "it is no task, or the document has no spec.backup")
+        raise InternalError(
+            f"create the Job {name}", "the run is not a task, or the document has no spec.backup"
+        )
     command = command_of(task, backup)
     run = StartRun(name=name, key="", slot=_NO_SLOT, trigger=Trigger.MANUAL, number=1)
     work = work_of_backup(document, run, settings)

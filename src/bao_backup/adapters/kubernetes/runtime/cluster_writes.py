@@ -84,7 +84,7 @@ class ClusterWrites:
         try:
             answer = await self._memory.annotate(cached, {cached.trigger_key: None})
             if answer.trigger_key == cached.trigger_key:
-                raise KubernetesRefusedError("remove an annotation", "the API server kept it")
+                raise KubernetesRefusedError("remove an annotation", "the API server kept the annotation")
         except (KubernetesConflictError, KubernetesMissingError, KubernetesUnreachableError):
             raise
         except KubernetesError as error:

@@ -16,13 +16,17 @@ LONGEST_MESSAGE = 1000
 
 def trigger_stays(cached: CachedCluster, why: str) -> RecordEvent:
     """Tells that an accepted request could not be cleared."""
-    message = f"the request {cached.trigger[:100]!r} counts once, and its annotation stays"
-    return RecordEvent(reason="TriggerNotCleared", message=f"{message}: ask again with a new value ({why})")
+    message = f"the request {cached.trigger[:100]!r} runs only once, but its annotation was not removed"
+    return RecordEvent(
+        reason="TriggerNotCleared", message=f"{message}: use a new value for the next request ({why})"
+    )
 
 
 def twin_ignored(cached: CachedCluster) -> RecordEvent:
     """Tells which of two documents with one name counts."""
-    message = f"this document of {cached.api_version} counts; the one of {cached.twin} is ignored"
+    message = (
+        f"this {cached.api_version} document is used; the {cached.twin} document of the same name is ignored"
+    )
     return RecordEvent(reason="DocumentInBothGroups", message=message, warning=True)
 
 

@@ -88,7 +88,10 @@ class JobRuns:
                 container["image"] = image
                 with suppress(KubernetesRefusedError):
                     created = await self._api.create(JOBS, namespace, job)
-                    message = f"{job['metadata']['name']} runs with {image}: {refusal.why}"
+                    message = (
+                        f"{job['metadata']['name']} uses the earlier image {image}, because the current one "
+                        f"was rejected: {refusal.why}"
+                    )
                     await self._record(
                         uid, RecordEvent(reason="EarlierImageUsed", message=message, warning=True)
                     )

@@ -54,4 +54,4 @@ class LedgerConfigMap:
         except TimeoutError:
             future.cancel()
             doing = f"use the ConfigMap {self._namespace}/{self._name}"
-            raise KubernetesError(doing, f"no answer within {_TIMEOUT:g} s") from None
+            raise KubernetesError(doing, f"no response within {_TIMEOUT:g} s") from None

@@ -170,7 +170,7 @@ class KubernetesRestores:
         of = self._cache.named(cached.namespace, cached.cluster)
         document, problems = cached.read_document()
         if of is None:
-            raise InternalError(f"start {run.name}", f"there is no cluster {cached.cluster}")
+            raise InternalError(f"start {run.name}", f"the cluster {cached.cluster} does not exist")
         try:
             if document is None:
                 raise DocumentError(f"start {run.name}", problems)

@@ -160,7 +160,7 @@ class KubernetesRuntime:
         return observed, cached.version
 
     async def probe_health(self, uid: str) -> Health:
-        raise InternalError(f"ask the health of {uid}", "on Kubernetes the executor finds the leader")
+        raise InternalError(f"probe the health of {uid}", "on Kubernetes the executor finds the leader")
 
     async def save(self, uid: str, version: str, status: BackupStatus, lock: OperationLock | None) -> bool:
         cached = self.cache.cluster(uid)

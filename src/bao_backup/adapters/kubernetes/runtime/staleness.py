@@ -87,7 +87,9 @@ class StalenessCheck:
                 raise stale
             elif stale:
                 watches.list_again(scope)
-                deaf.append(KubernetesError(f"watch {path_of(*scope)}", "it missed a change", hint=_HINT))
+                deaf.append(
+                    KubernetesError(f"watch {path_of(*scope)}", "the watch missed a change", hint=_HINT)
+                )
         try:
             if not compared:
                 self._versions[kind] = await self._api.data_version(*turn)
@@ -131,7 +133,7 @@ class StalenessCheck:
                     pass
                 finally:
                     await events.aclose()
-                raise KubernetesError(f"watch {path_of(*scope)}", "no event arrives", hint=_HINT)
+                raise KubernetesError(f"watch {path_of(*scope)}", "the watch delivers no events", hint=_HINT)
 
     def _note(self, errors: list[KubernetesError], *, blind: bool) -> None:
         if not errors:
@@ -142,6 +144,6 @@ class StalenessCheck:
             self._report(error)
         since = self._troubled_since = self._troubled_since or now
         if now - since >= LASTING:
-            effect = "changes are not seen" if blind else "changes are seen late, by lists"
+            effect = "changes are not detected" if blind else "changes are detected late, by polling"
             message, critical = f"{effect}: {error.summary}", blind and now - since >= BLIND
             self.findings = (found(Code.WATCH_STALLED, since, message, critical=critical, remedy=error.hint),)

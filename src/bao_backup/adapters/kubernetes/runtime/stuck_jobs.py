@@ -66,7 +66,10 @@ class RunWatch:
         checked = self._checked.get(uid, -CHECK_EVERY)
         if await self._is_abandoned(job):
             why = RunExplanation(
-                reason="GateEnded", summary=f"run {job['metadata']['name']}: its gate has ended"
+                reason="GateEnded",
+                summary=(
+                    f"cannot finish {job['metadata']['name']}: the upgrade gate that requested it has exited"
+                ),
             )
             await self._end(job, why.reason, why.message)
         elif now - self._read.setdefault(uid, now) >= REFRESH_EVERY:

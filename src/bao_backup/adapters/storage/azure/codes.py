@@ -15,18 +15,18 @@ from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageLoginError
 
 _FIREWALL = "check the account's firewall and the identity's role"
-_LEASED = SignMeaning(StorageDeniedError, "it has an active lease", "end the lease")
+_LEASED = SignMeaning(StorageDeniedError, "the blob has an active lease", "release or break the lease")
 _NETWORK = SignMeaning(
     StorageDeniedError,
-    "the account denies this identity or this network",
+    "the storage account denies access to this identity or network",
     _FIREWALL,
 )
 _NOT_ACCEPTED = SignMeaning(
     StorageLoginError,
-    "the store does not accept the credentials, or they have expired",
+    "the store rejected the credentials, or they have expired",
     "check the key, signature or token, and this machine's clock",
 )
-_TENANT = "correct clientId and tenantId: the account's own tenant"
+_TENANT = "set clientId and tenantId to an application in the storage account's tenant"
 
 _CODES: tuple[CodeRow, ...] = (
     CodeRow(403, "AuthenticationFailed", m.EXPIRED, "not valid in the specified time frame"),
@@ -36,7 +36,7 @@ _CODES: tuple[CodeRow, ...] = (
         403,
         "AuthenticationFailed",
         SignMeaning(
-            StorageLoginError, "the signature (SAS) is incomplete", "copy it whole, from sv= to sig="
+            StorageLoginError, "the SAS token is incomplete", "copy the whole token, from sv= to sig="
         ),
         "not well formed",
     ),
@@ -63,8 +63,8 @@ _CODES: tuple[CodeRow, ...] = (
         403,
         "KeyBasedAuthenticationNotPermitted",
         StorageDeniedError,
-        "the account allows no shared keys and no signatures made with them",
-        "use a workload identity, a managed identity or a client's secret",
+        "the storage account does not allow shared keys, or SAS tokens signed with them",
+        "use a workload identity, a managed identity or a client secret",
     ),
     *rows(403, m.KEY, "KeyVaultEncryptionKeyNotFound"),
     *rows(409, m.LOCKED, "BlobImmutableDueToPolicy", "BlobImmutableDueToLegalHold"),
@@ -75,7 +75,7 @@ _CODES: tuple[CodeRow, ...] = (
         409,
         "BlobBeingRehydrated",
         storage_errors.ObjectArchivedError,
-        "it is being restored from the archive tier",
+        "the blob is being rehydrated from the archive tier",
         "try again later",
     ),
     *rows(404, m.NO_OBJECT, "BlobNotFound", "ResourceNotFound"),
@@ -85,7 +85,7 @@ _CODES: tuple[CodeRow, ...] = (
         400,
         "InvalidResourceName",
         storage_errors.BucketNotFoundError,
-        "the container's name is invalid",
+        "the container name is invalid",
     ),
     *rows(412, m.CHANGED, "ConditionNotMet"),
     *rows(416, m.CHANGED, "InvalidRange"),
@@ -104,21 +104,27 @@ _CODES: tuple[CodeRow, ...] = (
         409,
         "BlockCountExceedsLimit",
         StorageError,
-        "it has more parts than the store allows",
+        "the upload has more parts than the store allows",
         m.PART_SIZE,
     ),
     row(
         409,
         "InvalidBlobType",
         StorageError,
-        "a blob of another type has this name",
-        "remove it, or use another pathPrefix",
+        "a blob of another type already has this name",
+        "remove that blob, or use another pathPrefix",
     ),
-    row(409, "SnapshotsPresent", StorageError, "it has Azure snapshots", "remove those first"),
+    row(
+        409,
+        "SnapshotsPresent",
+        StorageError,
+        "the blob has Azure snapshots",
+        "delete the blob's snapshots first",
+    ),
 )
 
 _BLOBS = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
-_ROLE = "the role Storage Blob Data Contributor has it; in a SAS it is"
+_ROLE = "included in the Storage Blob Data Contributor role; SAS permissions:"
 
 STORE = StoreErrors(
     _CODES,
@@ -126,23 +132,27 @@ STORE = StoreErrors(
         "upload": f"{_BLOBS}/write ({_ROLE} c and w)",
         "create": f"{_BLOBS}/write ({_ROLE} c and w)",
         "read": f"{_BLOBS}/read ({_ROLE} r)",
-        "look at": f"{_BLOBS}/read ({_ROLE} r)",
+        "inspect": f"{_BLOBS}/read ({_ROLE} r)",
         "list": f"{_BLOBS}/read ({_ROLE} l)",
         "delete": f"{_BLOBS}/delete ({_ROLE} d)",
-        "lock": f"{_BLOBS}/immutableStorage/runAsSuperUser/action (the role Storage Blob Data Owner"
-        " has it; in a SAS it is i)",
+        "lock": (
+            f"{_BLOBS}/immutableStorage/runAsSuperUser/action (included in the Storage Blob Data Owner "
+            "role; SAS permissions: i)"
+        ),
     },
 )
 
-_FEDERATION = "check the application's secrets, or its federated credential: issuer, subject and audience"
-_IDS = "correct clientId and tenantId"
-SECRET = SignMeaning(StorageLoginError, "the secret or token is not accepted", _FEDERATION)
-_UNKNOWN_TENANT = SignMeaning(
-    StorageLoginError, "the tenant is not known", "correct tenantId, and AZURE_AUTHORITY_HOST"
+_FEDERATION = (
+    "check the application's secrets, or the issuer, subject and audience of its federated credential"
 )
-_APPLICATION = SignMeaning(StorageLoginError, "the tenant has no such application", _IDS)
+_IDS = "correct clientId and tenantId"
+SECRET = SignMeaning(StorageLoginError, "the secret or token was rejected", _FEDERATION)
+_UNKNOWN_TENANT = SignMeaning(
+    StorageLoginError, "the tenant was not found", "check tenantId and AZURE_AUTHORITY_HOST"
+)
+_APPLICATION = SignMeaning(StorageLoginError, "the application was not found in the tenant", _IDS)
 _CREDENTIAL = SignMeaning(
-    StorageLoginError, "no federated credential of the application fits this token", _FEDERATION
+    StorageLoginError, "no federated credential of the application matches this token", _FEDERATION
 )
 
 ENTRA: tuple[CodeRow, ...] = (
@@ -151,7 +161,7 @@ ENTRA: tuple[CodeRow, ...] = (
         "AADSTS7000222",
         storage_errors.StorageExpiredError,
         "the client secret has expired",
-        "create a new one, and use it",
+        "create a new client secret and update the credentials",
     ),
     row(
         401,
@@ -165,18 +175,24 @@ ENTRA: tuple[CodeRow, ...] = (
     *rows(400, _CREDENTIAL, "AADSTS70021", "AADSTS700211", "AADSTS700212", "AADSTS700213"),
     *rows(400, _APPLICATION, "AADSTS700016", "unauthorized_client"),
     *rows(400, _UNKNOWN_TENANT, "AADSTS90002", "AADSTS900023", "AADSTS900021"),
-    row(401, "AADSTS7000112", StorageLoginError, "the application is disabled", "enable it in its tenant"),
+    row(
+        401,
+        "AADSTS7000112",
+        StorageLoginError,
+        "the application is disabled",
+        "enable the application in its tenant",
+    ),
     row(
         400,
         "AADSTS53003",
         StorageLoginError,
-        "conditional access forbids it",
+        "a conditional access policy blocks the login",
         "check the tenant's conditional access policies",
     ),
     *rows(503, identity.UNAVAILABLE, "AADSTS90033", "temporarily_unavailable"),
     *rows(500, identity.UNAVAILABLE, "AADSTS50196", "server_error"),
     *rows(401, SECRET, "invalid_client"),
     *rows(400, SECRET, "invalid_grant"),
-    row(400, "invalid_request", StorageLoginError, "the tenant or application is not known", _IDS),
-    row(400, "invalid_resource", StorageLoginError, "the tenant has no storage of this kind"),
+    row(400, "invalid_request", StorageLoginError, "the tenant or application was not found", _IDS),
+    row(400, "invalid_resource", StorageLoginError, "the storage resource was not found in the tenant"),
 )

@@ -29,11 +29,11 @@ from bao_backup.user_input import LIST, load_json, read_text
 AUTHORITY = "https://login.microsoftonline.com"
 #: Where a machine of Azure gets its identity (Azure Instance Metadata Service).
 MACHINE = "http://169.254.169.254"
-AZ = "the login of az"
+AZ = "the Azure CLI login"
 SUFFIX = "core.windows.net"
 REMEDY = (
-    "give accountKey, connectionString, sasToken or clientSecret beside it, or a workload identity or"
-    " managed identity to the pod or machine"
+    "set accountKey, connectionString, sasToken or clientSecret in the credentials, or give the pod or "
+    "machine a workload identity or managed identity"
 )
 #: The variables that AKS sets in a pod, and people on a machine.
 VARIABLES = (
@@ -89,7 +89,7 @@ class ClientSecret(NamedTuple):
     @property
     def in_words(self) -> str:
         """For people, without the secret."""
-        return f"a secret of the application {self.client}"
+        return f"a client secret of the application {self.client}"
 
 
 class ClientCertificate(NamedTuple):
@@ -120,7 +120,7 @@ class FederatedToken(NamedTuple):
     @property
     def in_words(self) -> str:
         """For people."""
-        return f"the application {self.client} by a federated token"
+        return f"the application {self.client} with a federated token"
 
 
 class ManagedIdentity(NamedTuple):
@@ -148,7 +148,7 @@ class AzLogin(NamedTuple):
     def in_words(self) -> str:
         """For people."""
         names = (AZ, self.machine.in_words)
-        return ", or else ".join(names[::-1] if self.machine.client else names)
+        return ", falling back to ".join(names[::-1] if self.machine.client else names)
 
 
 Application = ClientSecret | ClientCertificate | FederatedToken
@@ -200,7 +200,9 @@ def parse_connection_string(text: str, doing: str) -> dict[str, str]:
         name = name.strip().lower()
         if not is_field or not name.isalnum() or name in fields:
             raise ConfigurationError(
-                doing, "connectionString is invalid", hint="copy it whole: AccountName=...;AccountKey=...;..."
+                doing,
+                "connectionString is invalid",
+                hint="copy the whole string: AccountName=...;AccountKey=...;...",
             )
         fields[name] = value.strip()
     return fields
@@ -225,16 +227,18 @@ def _explicit(
     if parts:
         found["connectionString"] = _of_connection_string(parts, doing)
     if len(found) > 1:
-        raise ConfigurationError(doing, f"{' and '.join(found)} are given", hint="keep one of them")
+        raise ConfigurationError(
+            doing, f"{' and '.join(found)} cannot be used together", hint="keep only one of them"
+        )
     return next(iter(found.values()), None)
 
 
 def _of_connection_string(parts: Mapping[str, str], doing: str) -> AccountKey | SharedAccess:
     key, signature = parts.get("accountkey"), parts.get("sharedaccesssignature")
     if bool(key) == bool(signature):
-        said = "both" if key else "neither"
+        said = "both AccountKey and" if key else "neither AccountKey nor"
         raise ConfigurationError(
-            doing, f"connectionString has {said} of AccountKey and SharedAccessSignature", hint="give one"
+            doing, f"connectionString has {said} SharedAccessSignature", hint="set exactly one of them"
         )
     if key:
         return AccountKey(_checked_key(key, doing))
@@ -293,14 +297,16 @@ def _application(
     """The authority, the tenant and the client for the credential with this name."""
     tenant, client = given.get("tenantId", ""), given.get("clientId", "")
     if not tenant or not client:
-        hint = "give them beside it, or as AZURE_TENANT_ID and AZURE_CLIENT_ID"
-        raise ConfigurationError(doing, f"{name} is given without tenantId and clientId", hint=hint)
+        hint = "add them to the credentials, or set AZURE_TENANT_ID and AZURE_CLIENT_ID"
+        raise ConfigurationError(doing, f"{name} requires tenantId and clientId", hint=hint)
     if not tenant.replace("-", "").replace(".", "").isalnum():
-        raise ConfigurationError(doing, "tenantId is neither an id nor a domain")
+        raise ConfigurationError(doing, "tenantId is neither an ID nor a domain name")
     url = environment.get("AZURE_AUTHORITY_HOST", "").strip() or AUTHORITY
     url = url if "://" in url else f"https://{url}"
     if split_endpoint(url, "AZURE_AUTHORITY_HOST").scheme != "https":
-        raise ConfigurationError("read AZURE_AUTHORITY_HOST", "it must be https: a secret is sent to it")
+        raise ConfigurationError(
+            "read AZURE_AUTHORITY_HOST", "the URL must use https, because a secret is sent to it"
+        )
     return url.rstrip("/"), tenant, client
 
 
@@ -309,14 +315,16 @@ def _name(target: Target, parts: Mapping[str, str], environment: Mapping[str, st
     of_parts = parts.get("accountname", "")
     if target.account and of_parts and target.account != of_parts:
         raise ConfigurationError(
-            doing, "azure.storageAccount and connectionString name different accounts", hint="correct one"
+            doing,
+            "azure.storageAccount and connectionString name different accounts",
+            hint="use the same account in both",
         )
     name = target.account or of_parts or environment.get("AZURE_STORAGE_ACCOUNT", "").strip()
     if not name:
         hint = "set azure.storageAccount; without a document, use azure://CONTAINER/PREFIX?account=ACCOUNT"
-        raise ConfigurationError(doing, "no storage account is given", hint=hint)
+        raise ConfigurationError(doing, "no storage account is configured", hint=hint)
     if not name.isascii() or not name.replace("-", "").isalnum():
-        raise ConfigurationError(doing, "the storage account's name is invalid")
+        raise ConfigurationError(doing, "the storage account name is invalid")
     return name
 
 
@@ -329,15 +337,15 @@ def _checked_key(key: str, doing: str) -> str:
     try:
         base64.b64decode(key, validate=True)
     except (binascii.Error, ValueError) as error:
-        hint = "copy it whole, with the = at its end"
-        raise ConfigurationError(doing, "the account key is not base64", hint=hint) from error
+        hint = "copy the whole key, including the trailing ="
+        raise ConfigurationError(doing, "the account key is not valid base64", hint=hint) from error
     return key
 
 
 def _checked_signature(token: str, doing: str) -> str:
     token = token.removeprefix("?")
     if not {"sig", "sv"} <= {name for name, _ in parse_qsl(token)}:
-        hint = "copy it whole, from sv= to sig=, without the URL before it"
+        hint = "copy the whole token, from sv= to sig=, without the URL before it"
         raise ConfigurationError(doing, "the shared access signature is invalid", hint=hint)
     # In a URL's query a plus is a space to the service. The signature is base64, which has no spaces.
     return token.replace("+", "%2B")

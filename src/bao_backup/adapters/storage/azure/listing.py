@@ -26,7 +26,7 @@ def blobs_query(folder: str, token: str) -> dict[str, str]:
 def read_blobs(answer: ET.Element) -> ListingPage:
     """Read a page. Raises ValueError."""
     if answer.tag != "EnumerationResults":
-        raise ValueError(f"it is of the type {answer.tag[:40]}")
+        raise ValueError(f"unexpected XML element {answer.tag[:40]}")
     blobs = [blob for blob in answer.iter("Blob") if _property(blob, "ResourceType") != "directory"]
     return ListingPage([_stored(blob) for blob in blobs], answer.findtext("NextMarker") or "")
 

@@ -59,8 +59,8 @@ INTERFERING = ("AZURE_ENCRYPTION_KEY",)
 #: Azure's names for the modes.
 LOCK_MODES = {LockMode.GOVERNANCE: "Unlocked", LockMode.COMPLIANCE: "Locked"}
 _LOCK_HINT = (
-    "objectLock needs a container with version-level immutability, and the role Storage Blob Data Owner "
-    "(the right i of a SAS)"
+    "objectLock requires a container with version-level immutability, and the Storage Blob Data Owner role "
+    "(SAS permission i)"
 )
 
 
@@ -103,12 +103,12 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
     """
     doing = f"open azure://{target.account}/{target.bucket}"
     if not target.bucket:
-        raise ConfigurationError(doing, "neither azure.container nor bucket of spec.backup.target is set")
+        raise ConfigurationError(doing, "neither azure.container nor bucket is set in spec.backup.target")
     refuse_variables(INTERFERING, os.environ, doing)
     account = choose_account(target, credentials, os.environ, doing)
     location = f"azure://{account.name}/{target.bucket}"
     authorities = checked_authorities(
-        credentials.get("caCert", ""), "read caCert beside the storage credentials"
+        credentials.get("caCert", ""), "read caCert from the storage credentials"
     )
     translator = Translator(location, STORE)
     fresh = ReloadedCredentials(
@@ -253,9 +253,9 @@ def _describe(requests: AzureRequests) -> StoreFacts:
     url = f"{requests.account.url}/{requests.container}"
 
     def attempt() -> HttpAnswer:
-        answer = _ask(requests, "look at", "", AuthorizedRequest("GET", url, {"restype": "container"}))
+        answer = _ask(requests, "inspect", "", AuthorizedRequest("GET", url, {"restype": "container"}))
         if answer.status >= 300 and answer.status != 403:
-            raise requests.translator.answered(answer.status, answer.text, "look at", "", answer.headers)
+            raise requests.translator.answered(answer.status, answer.text, "inspect", "", answer.headers)
         return answer
 
     answer = call_with_retries(attempt, requests.target)
@@ -267,7 +267,7 @@ def _describe(requests: AzureRequests) -> StoreFacts:
     by_policy = headers.get("x-ms-has-immutability-policy") == "true"
     return StoreFacts(
         lock=UnknownFact.NOT_OFFERED if by_version is None else by_version == "true",
-        lock_default="a policy of the container" if by_policy else "",
+        lock_default="the container's immutability policy" if by_policy else "",
         encryption=headers.get("x-ms-default-encryption-scope") or UnknownFact.NOT_OFFERED,
     )
 

@@ -38,7 +38,7 @@ class AzureTiers(NamedTuple):
 
     def thaw_command(self, key: str) -> Sequence[str]:
         """The command of the Azure CLI."""
-        if self.ask("look at", "HEAD", key, {}, b"").headers.get("x-ms-archive-status"):
+        if self.ask("inspect", "HEAD", key, {}, b"").headers.get("x-ms-archive-status"):
             return ()
         return (
             *("az", "storage", "blob", "set-tier", "--account-name", self.account),
@@ -48,9 +48,9 @@ class AzureTiers(NamedTuple):
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Change the tag that a rule may be limited to."""
         try:
-            tags = read_xml(self.ask("look at", "GET", key, {"comp": "tags"}, b"").body)
+            tags = read_xml(self.ask("inspect", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:
-            raise StorageError(self.translator.named("look at", key), str(error)) from error
+            raise StorageError(self.translator.named("inspect", key), str(error)) from error
         if not retag(tags, until):
             return False
         self.ask("tag", "PUT", key, {"comp": "tags"}, ET.tostring(tags, "utf-8", xml_declaration=True))

@@ -50,7 +50,9 @@ RESOURCE = "https://storage.azure.com/"
 #: answers that Azure calls temporary, 404 and 410 among them.
 MACHINE_PAUSES = (1.0, 2.0, 4.0)
 
-_CERTIFICATE_HINT = "give PEM or PKCS #12 with the RSA key, and check AZURE_CLIENT_CERTIFICATE_PASSWORD"
+_CERTIFICATE_HINT = (
+    "use a PEM or PKCS #12 file that includes the RSA key, and check AZURE_CLIENT_CERTIFICATE_PASSWORD"
+)
 _WORD = re.compile(r'"error"\s*:\s*"([a-z_]{1,64})"')
 #: The code at the beginning of Microsoft's `error_description`.
 _NUMBER = re.compile(r"\bAADSTS\d{1,8}\b")
@@ -108,7 +110,7 @@ def fetch(
     if isinstance(identity, ManagedIdentity):
         return _by_machine(identity, asking, resource, MACHINE_PAUSES)
     url = f"{identity.authority}/{identity.tenant}/oauth2/v2.0/token"
-    transport = Transport(asking, f"{asking.doing} as {identity.client} with {url}")
+    transport = Transport(asking, f"{asking.doing} as {identity.client} via {url}")
     # `CredentialCache` retries.
     create = partial(
         _credential(identity, asking),
@@ -156,10 +158,10 @@ def _by_az_or_machine(machine: ManagedIdentity, asking: RequestContext, resource
         try:
             granted = _by_machine(machine, asking, resource, ())
         except StorageLoginError:
-            error.hint += "; the machine gives no managed identity either"
+            error.hint += "; this machine has no managed identity either"
             raise error from None
     asking.translator.other_login = ""
-    tell(f"{machine.in_words}, because {AZ} gives no token (az login renews it)")
+    tell(f"{machine.in_words}, because {AZ} returned no token (run az login to renew it)")
     return granted
 
 
@@ -167,7 +169,7 @@ def _by_machine(
     identity: ManagedIdentity, asking: RequestContext, resource: Resource, pauses: Sequence[float]
 ) -> GrantedAccess:
     """The library finds the service by the same variables as `ambient_identity`."""
-    doing = f"{asking.doing} with the machine's identity of {identity.url}"
+    doing = f"{asking.doing} with the managed identity from {identity.url}"
     transport = Transport(asking, doing, nearby=True, pauses=pauses)
     asking.translator.hide(identity.header)
 
@@ -175,7 +177,7 @@ def _by_machine(
         if answer.status == 410:
             return StorageUnavailableError(doing, "the metadata service is being updated (410)")
         if answer.status in (400, 403, 404, 405):
-            return none_found(doing, f"it refused ({answer.status})", REMEDY)
+            return none_found(doing, f"access was refused ({answer.status})", REMEDY)
         return _refused(transport, answer)
 
     create = partial(ManagedIdentityCredential, client_id=identity.client or None)
@@ -189,7 +191,7 @@ def _by_az(doing: str, resource: Resource) -> GrantedAccess:
     try:
         given = AzureCliCredential(process_timeout=60).get_token(resource.scope)
     except ClientAuthenticationError as error:
-        why = f"it gives no token ({type(error).__name__})"
+        why = f"the Azure CLI returned no token ({type(error).__name__})"
         raise StorageLoginError(doing, why, hint="log in again: az login") from None
     return GrantedAccess(Bearer(given.token), datetime.fromtimestamp(given.expires_on, UTC))
 

@@ -29,11 +29,11 @@ class RequestContext(NamedTuple):
 def read_token(file: str, asking: RequestContext) -> str:
     """Read the current token from a file. Raises StorageLoginError if there is none."""
     doing = f"{asking.doing} with the token in {file}"
-    hint = "mount the token there"
+    hint = "mount the token at that path"
     try:
         token = read_text(file, doing, kind=StorageLoginError).strip()
     except StorageLoginError as error:
-        why = f"the token file cannot be read: {error.why}"
+        why = f"the token file is unreadable: {error.why}"
         raise StorageLoginError(error.doing, why, hint=hint) from error
     if not token or not token.isascii() or not token.isprintable():
         raise StorageLoginError(doing, "the token file contains no token", hint=hint)

@@ -89,8 +89,10 @@ class Transport:
         if isinstance(self._last, BaoBackupError):
             raise self._last
         if self._last is None:
-            why = f"the cloud's library refuses the settings of this identity ({kind})"
-            raise StorageLoginError(self.doing, why, hint=hint or "check the identity's file and variables")
+            why = f"the cloud SDK rejected this identity's settings ({kind})"
+            raise StorageLoginError(
+                self.doing, why, hint=hint or "check the identity's file and environment variables"
+            )
         raise self.nothing_in_answer(wanted) if self._last.status == 200 else refusal(self._last)
 
     @property
@@ -100,8 +102,8 @@ class Transport:
 
     def nothing_in_answer(self, wanted: str) -> StorageLoginError:
         """The error for an answer that is no refusal, and of no use."""
-        hint = "check which service answers at this address"
-        return StorageLoginError(self.doing, f"the answer contains no {wanted}", hint=hint)
+        hint = "check that this address belongs to the right service"
+        return StorageLoginError(self.doing, f"the response contains no {wanted}", hint=hint)
 
     def checked(self, token: object) -> str:
         """The token of a library, if it fits into a header. Raises StorageLoginError."""
@@ -113,7 +115,7 @@ class Transport:
     def _check(self, url: str) -> None:
         if urlsplit(url).scheme not in ("http", "https") or (is_exposed(url) and not self._nearby):
             why = f"a secret would be sent to {urlsplit(url).hostname} without TLS"
-            raise ConfigurationError(self.doing, why, hint="give the service an https URL")
+            raise ConfigurationError(self.doing, why, hint="use an https URL for the service")
 
     def _ask(self, method: str, url: str, headers: Mapping[str, str], body: bytes | None) -> HttpAnswer:
         asking, brief = self.asking, self._nearby and url.startswith("http:")
@@ -135,7 +137,10 @@ class Transport:
 
 def none_found(doing: str, answer: str, remedy: str) -> StorageLoginError:
     """The error if the machine's service, which is the last choice, is missing or has no identity."""
-    why = f"no credentials were found: none are configured; asked the machine, answer: {answer}"
+    why = (
+        "no credentials were found: none are configured, and the instance metadata service provided none: "
+        f"{answer}"
+    )
     return StorageLoginError(doing, why, hint=remedy)
 
 

@@ -56,7 +56,7 @@ def tell(login: str) -> None:
 @contextmanager
 def using(login: str, translator: Translator) -> Iterator[None]:
     """Log in as a person. Refusals inside, and those of the store later, say how to avoid that login."""
-    translator.other_login = f"to do without {login}, set {USER_LOGIN}=false"
+    translator.other_login = f"to stop using {login}, set {USER_LOGIN}=false"
     tell(login)
     try:
         yield

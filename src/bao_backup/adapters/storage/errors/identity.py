@@ -22,9 +22,11 @@ from bao_backup.core.errors.storage import (
 )
 
 UNAVAILABLE = SignMeaning(StorageUnavailableError, "the token service is unavailable")
-BUSY = SignMeaning(StorageThrottledError, "the token service limits the rate of requests")
+BUSY = SignMeaning(StorageThrottledError, "the token service is throttling requests")
 EXPIRED = SignMeaning(
-    StorageExpiredError, "the token has expired", "check why its file is not renewed, and check both clocks"
+    StorageExpiredError,
+    "the token has expired",
+    "find out why the token file is not renewed, and check the clocks of this machine and the token service",
 )
 
 

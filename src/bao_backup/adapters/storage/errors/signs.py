@@ -25,49 +25,52 @@ class SignMeaning(NamedTuple):
     hint: str | None = None
 
 
-_TRUST = "give the store's CA as caCert beside the credentials, and use the name that its certificate has"
+_TRUST = (
+    "add the store's CA certificate to the credentials as caCert, and use a host name that matches the "
+    "store's certificate"
+)
 _CERTIFICATE = "renew the store's certificate, and check this machine's clock"
 PART_SIZE = "change spec.backup.target.partSize"
 _AGAIN = "take another backup; if it fails again, check the network"
 
 # No hint here: `Translator` names the missing permission.
-DENIED = SignMeaning(storage_errors.StorageDeniedError, "the store does not allow it")
-LOGIN = SignMeaning(storage_errors.StorageLoginError, "the store does not accept the credentials")
+DENIED = SignMeaning(storage_errors.StorageDeniedError, "the store denied access")
+LOGIN = SignMeaning(storage_errors.StorageLoginError, "the store rejected the credentials")
 EXPIRED = SignMeaning(storage_errors.StorageExpiredError, "the credentials have expired")
 CLOCK = SignMeaning(storage_errors.StorageClockError, "this machine's clock is wrong")
 ELSEWHERE = SignMeaning(
     storage_errors.StorageRegionError, "the bucket is in another region or at another endpoint"
 )
-NO_BUCKET = SignMeaning(storage_errors.BucketNotFoundError, "there is no such bucket")
-NO_OBJECT = SignMeaning(storage_errors.ObjectNotFoundError, "there is no such object")
+NO_BUCKET = SignMeaning(storage_errors.BucketNotFoundError, "the bucket does not exist")
+NO_OBJECT = SignMeaning(storage_errors.ObjectNotFoundError, "the object does not exist")
 #: A 404 without a known code to anything but a request for one object.
 NO_ADDRESS = SignMeaning(
     storage_errors.StorageRegionError,
-    "no bucket answers at this address",
-    "correct spec.backup.target or --target: endpoint, region and bucket; "
-    "is it the address of the store's own API?",
+    "no bucket was found at this address",
+    "check the endpoint, region and bucket in spec.backup.target or --target; the endpoint must be the "
+    "address of the store's API",
 )
-EXISTS = SignMeaning(storage_errors.ObjectExistsError, "there is one already")
+EXISTS = SignMeaning(storage_errors.ObjectExistsError, "the object already exists")
 CHANGED = SignMeaning(storage_errors.ObjectChangedError, "the object was replaced")
 UNAVAILABLE = SignMeaning(storage_errors.StorageUnavailableError, "the store is unavailable")
-THROTTLED = SignMeaning(storage_errors.StorageThrottledError, "the store limits the rate of requests")
+THROTTLED = SignMeaning(storage_errors.StorageThrottledError, "the store is throttling requests")
 FULL = SignMeaning(storage_errors.StorageFullError, "the store has no space left")
-QUOTA = SignMeaning(storage_errors.StorageQuotaError, "a quota is reached")
-LOCKED = SignMeaning(storage_errors.ObjectLockedError, "an object lock or a retention policy protects it")
+QUOTA = SignMeaning(storage_errors.StorageQuotaError, "the quota is exceeded")
+LOCKED = SignMeaning(
+    storage_errors.ObjectLockedError, "the object is protected by an object lock or a retention policy"
+)
 ACCOUNT = SignMeaning(
     storage_errors.StorageDeniedError,
-    "the account is disabled or has not paid",
+    "the account is disabled or has a billing problem",
     "check the account and its billing",
 )
 DROPPED = SignMeaning(storage_errors.StorageUnavailableError, "the store discarded the upload", _AGAIN)
-GARBLED = SignMeaning(
-    storage_errors.StorageUnavailableError, "the store received other data than was sent", _AGAIN
-)
+GARBLED = SignMeaning(storage_errors.StorageUnavailableError, "the data was corrupted in transit", _AGAIN)
 LARGE = SignMeaning(StorageError, "the object is larger than the store allows", PART_SIZE)
-ARCHIVED = SignMeaning(storage_errors.ObjectArchivedError, "it is in an archive")
+ARCHIVED = SignMeaning(storage_errors.ObjectArchivedError, "the object is in an archive tier")
 KEY = SignMeaning(storage_errors.StorageKeyError, "the encryption key is disabled or does not exist")
 KEY_DENIED = SignMeaning(storage_errors.StorageKeyError, "access to the encryption key is denied")
-_CONFLICT = SignMeaning(StorageError, "the state of the bucket or the object does not allow it")
+_CONFLICT = SignMeaning(StorageError, "the request conflicts with the state of the bucket or object")
 
 #: Exception classes of the library and of Python. None: the message decides.
 BY_CLASS: Mapping[type[BaseException], SignMeaning | None] = {
@@ -78,7 +81,7 @@ BY_CLASS: Mapping[type[BaseException], SignMeaning | None] = {
     exceptions.UnauthenticatedError: LOGIN,
     exceptions.NotFoundError: NO_OBJECT,
     FileNotFoundError: NO_OBJECT,
-    exceptions.NotSupportedError: SignMeaning(StorageError, "the store does not support this"),
+    exceptions.NotSupportedError: SignMeaning(StorageError, "the store does not support this operation"),
     exceptions.GenericError: None,
     exceptions.BaseError: None,
     # The library was called with wrong arguments: a defect of this program.
@@ -109,7 +112,10 @@ BY_STATUS: Mapping[int, SignMeaning] = {
     429: THROTTLED,
     500: UNAVAILABLE,
     501: SignMeaning(
-        StorageError, "the store does not support this", "docs/reference/stores.md says what each store needs"
+        StorageError,
+        "the store does not support this operation",
+        "check that the store supports the options in spec.backup.target; bao-backup check tests each "
+        "operation",
     ),
     502: UNAVAILABLE,
     503: UNAVAILABLE,
@@ -118,7 +124,7 @@ BY_STATUS: Mapping[int, SignMeaning] = {
 }
 
 _LOOK_UP = "look up this code in the store's documentation"
-UNKNOWN = SignMeaning(StorageError, "the store refused the request", _LOOK_UP)
+UNKNOWN = SignMeaning(StorageError, "the store rejected the request", _LOOK_UP)
 #: For answers with a code that no table has. With these statuses, the code could mean anything.
 WITH_UNKNOWN_CODE: Mapping[int, SignMeaning] = {
     400: UNKNOWN,
@@ -135,34 +141,43 @@ MISSING = re.compile(r"(?i)no_?such_?(key|object|file)|(key|object|file)?_?not_?
 WITHOUT_BODY: Mapping[int, SignMeaning] = {
     400: SignMeaning(
         StorageError,
-        "the store rejects the request, and gives no reason",
+        "the store rejected the request without giving a reason",
         "check the region, this machine's clock, and whether the credentials have expired",
     ),
     403: SignMeaning(
         storage_errors.StorageDeniedError,
-        "the store does not allow it, or does not accept the credentials or the clock: an answer of this"
-        " kind cannot say which",
+        "access denied, invalid credentials or clock skew: the response has no body that says which",
     ),
-    404: SignMeaning(storage_errors.ObjectNotFoundError, "there is no such object, or no such bucket"),
+    404: SignMeaning(storage_errors.ObjectNotFoundError, "the object or the bucket does not exist"),
 }
 
-OTHER = SignMeaning(StorageError, "the store refused the request, or its answer is invalid")
+OTHER = SignMeaning(StorageError, "the store rejected the request, or sent an invalid response")
 
-_UNTRUSTED = SignMeaning(storage_errors.StorageUntrustedError, "its certificate does not verify", _TRUST)
+_UNTRUSTED = SignMeaning(
+    storage_errors.StorageUntrustedError, "the store's certificate failed verification", _TRUST
+)
 
 #: Phrases in the debug output, in the order of the search: errors of Rust, hyper, reqwest and rustls.
 BY_WORDS: tuple[tuple[str, SignMeaning], ...] = (
     (
         "UnknownIssuer",
-        SignMeaning(storage_errors.StorageUntrustedError, "its certificate is from an unknown CA", _TRUST),
+        SignMeaning(
+            storage_errors.StorageUntrustedError, "the store's certificate is signed by an unknown CA", _TRUST
+        ),
     ),
     (
         "NotValidForName",
-        SignMeaning(storage_errors.StorageUntrustedError, "its certificate is for another name", _TRUST),
+        SignMeaning(
+            storage_errors.StorageUntrustedError,
+            "the store's certificate does not match the host name",
+            _TRUST,
+        ),
     ),
     (
         "certificate expired",
-        SignMeaning(storage_errors.StorageUntrustedError, "its certificate has expired", _CERTIFICATE),
+        SignMeaning(
+            storage_errors.StorageUntrustedError, "the store's certificate has expired", _CERTIFICATE
+        ),
     ),
     ("InvalidCertificate(", _UNTRUSTED),
     # The proxy that does not exist: see `adapters.storage.http.connection`.
@@ -170,7 +185,7 @@ BY_WORDS: tuple[tuple[str, SignMeaning], ...] = (
         NOWHERE.removeprefix("http://") + ",",
         SignMeaning(
             storage_errors.StorageRegionError,
-            "the store redirects to another host, which bao-backup does not follow",
+            "the store redirected to another host, and bao-backup does not follow such redirects",
             "set the target's endpoint to the host that the store redirects to",
         ),
     ),
@@ -178,17 +193,26 @@ BY_WORDS: tuple[tuple[str, SignMeaning], ...] = (
     ("BareRedirect", ELSEWHERE),
     (
         "InvalidContentType",
-        SignMeaning(storage_errors.StorageUnreachableError, "it does not use TLS on this port"),
+        SignMeaning(storage_errors.StorageUnreachableError, "the store does not use TLS on this port"),
     ),
-    ("dns error", SignMeaning(storage_errors.StorageUnreachableError, "its name does not resolve")),
+    ("dns error", SignMeaning(storage_errors.StorageUnreachableError, "the host name does not resolve")),
     ("ConnectionRefused", SignMeaning(storage_errors.StorageUnreachableError, "the connection was refused")),
-    ("NetworkUnreachable", SignMeaning(storage_errors.StorageUnreachableError, "there is no route to it")),
-    ("HostUnreachable", SignMeaning(storage_errors.StorageUnreachableError, "there is no route to it")),
-    ("TimedOut", SignMeaning(storage_errors.StorageUnavailableError, "it did not answer in time")),
+    ("NetworkUnreachable", SignMeaning(storage_errors.StorageUnreachableError, "no route to host")),
+    ("HostUnreachable", SignMeaning(storage_errors.StorageUnreachableError, "no route to host")),
+    ("TimedOut", SignMeaning(storage_errors.StorageUnavailableError, "the request timed out")),
     ("ConnectionReset", SignMeaning(storage_errors.StorageUnavailableError, "the connection was reset")),
-    ("BrokenPipe", SignMeaning(storage_errors.StorageUnavailableError, "the connection ended early")),
-    ("IncompleteMessage", SignMeaning(storage_errors.StorageUnavailableError, "the connection ended early")),
-    ("UnexpectedEof", SignMeaning(storage_errors.StorageUnavailableError, "the connection ended early")),
-    ("response body error", SignMeaning(storage_errors.StorageUnavailableError, "the answer ended early")),
-    ("error sending request", SignMeaning(storage_errors.StorageUnreachableError, "cannot connect to it")),
+    ("BrokenPipe", SignMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly")),
+    (
+        "IncompleteMessage",
+        SignMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
+    ),
+    (
+        "UnexpectedEof",
+        SignMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
+    ),
+    (
+        "response body error",
+        SignMeaning(storage_errors.StorageUnavailableError, "the response was truncated"),
+    ),
+    ("error sending request", SignMeaning(storage_errors.StorageUnreachableError, "the connection failed")),
 )

@@ -60,7 +60,7 @@ _SIGNED_HEADERS = re.compile(r"(?i)SignedHeaders=[^,\s]*")
 #: Errors without a status that a proxy may have caused.
 _NO_ANSWER = (StorageUnreachableError, StorageUntrustedError, StorageUnavailableError)
 #: The actions on a single object that may be missing.
-_OF_ONE_OBJECT = ("read", "look at", "delete")
+_OF_ONE_OBJECT = ("read", "inspect", "delete")
 #: Errors that another login may avoid. Their other subtypes, locks and clocks, are the same for all.
 _OF_THE_LOGIN = (StorageDeniedError, StorageLoginError, StorageExpiredError, StorageKeyError)
 #: Requests whose answers have no body.
@@ -225,9 +225,9 @@ class Translator:
             why = f"{why}: {region}"
         elif type_ is DENIED.type and hint is None:
             needed = permission_of(answer.text) or self._store.permissions.get(answer.verb)
-            hint = f"allow these credentials {needed}" if needed else None
+            hint = f"grant these credentials {needed}" if needed else None
         elif type_ is StorageKeyError and (permission := permission_of(answer.text)):
-            hint = f"allow {permission} on the key, and check its state"
+            hint = f"grant {permission} on the key, and check the key's state"
         elif self.proxy and not answer.status and issubclass(type_, _NO_ANSWER):
             why, hint = f"{why}, through the proxy {self.proxy}", PROXY_HINT
         codes = " ".join(part for part in (answer.status, answer.code) if part)

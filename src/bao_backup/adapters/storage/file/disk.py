@@ -20,37 +20,43 @@ FOLDER_MODE = 0o750
 FILE_MODE = 0o640
 
 _FULL = (storage_errors.StorageFullError, "no space left on the disk")
-_DENIED = (storage_errors.StorageDeniedError, "the file permissions do not allow it")
-_WHO_MAY = "this user must be able to read and write below the folder: check its owner, mode and mount"
-_AWAY = (storage_errors.StorageUnavailableError, "the file system does not answer")
+_DENIED = (storage_errors.StorageDeniedError, "permission denied")
+_WHO_MAY = (
+    "this user needs read and write access to the folder and its contents: check the owner, mode and mount "
+    "options"
+)
+_AWAY = (storage_errors.StorageUnavailableError, "the file system is not responding")
 
 #: errno(3) -> error type and cause.
 BY_ERRNO: Mapping[int, tuple[type[StorageError], str]] = {
     errno.ENOSPC: _FULL,
-    errno.EDQUOT: (StorageQuotaError, "the disk quota is reached"),
-    errno.EFBIG: (storage_errors.StorageFullError, "the file system allows no file of this size"),
+    errno.EDQUOT: (StorageQuotaError, "the disk quota is exceeded"),
+    errno.EFBIG: (storage_errors.StorageFullError, "the file is too large for the file system"),
     errno.EACCES: _DENIED,
     # link(2) also fails like this without hard links.
     errno.EPERM: (
         storage_errors.StorageDeniedError,
-        "the file permissions or the file system do not allow it",
+        "the file permissions or the file system do not permit this operation",
     ),
     errno.EROFS: (storage_errors.StorageDeniedError, "the file system is read-only"),
-    errno.ENOTSUP: (StorageError, "the file system does not support this, for example hard links"),
-    errno.ENOENT: (storage_errors.ObjectNotFoundError, "there is no such file"),
-    errno.EEXIST: (storage_errors.ObjectExistsError, "there is one already"),
-    errno.ENOTDIR: (StorageError, "a file or a symbolic link is where a folder must be"),
-    errno.ELOOP: (StorageError, "it is a symbolic link, which bao-backup does not follow"),
-    errno.EISDIR: (StorageError, "a folder has this name"),
-    errno.ENOTEMPTY: (StorageError, "a folder has this name"),
-    errno.EIO: (StorageError, "the disk failed"),
+    errno.ENOTSUP: (
+        StorageError,
+        "the file system does not support this operation (hard links, for example)",
+    ),
+    errno.ENOENT: (storage_errors.ObjectNotFoundError, "the file does not exist"),
+    errno.EEXIST: (storage_errors.ObjectExistsError, "the file already exists"),
+    errno.ENOTDIR: (StorageError, "a part of the path is a file or a symbolic link, not a folder"),
+    errno.ELOOP: (StorageError, "the path is a symbolic link, which bao-backup does not follow"),
+    errno.EISDIR: (StorageError, "a folder with this name exists"),
+    errno.ENOTEMPTY: (StorageError, "a folder with this name exists"),
+    errno.EIO: (StorageError, "the disk reported an I/O error"),
     errno.ESTALE: _AWAY,
     errno.ETIMEDOUT: _AWAY,
     errno.EHOSTDOWN: _AWAY,
     errno.EHOSTUNREACH: _AWAY,
     errno.ENOTCONN: _AWAY,
-    errno.EMFILE: (storage_errors.StorageUnavailableError, "too many files are open"),
-    errno.ENFILE: (storage_errors.StorageUnavailableError, "too many files are open"),
+    errno.EMFILE: (storage_errors.StorageUnavailableError, "too many open files"),
+    errno.ENFILE: (storage_errors.StorageUnavailableError, "too many open files"),
 }
 
 
@@ -79,7 +85,7 @@ class Disk:
             yield
         except OSError as error:
             doing = f"{verb} {self.location}/{key}" if key else f"{verb} {self.location}"
-            type_, why = BY_ERRNO.get(error.errno or 0, (StorageError, "the file system refused it"))
+            type_, why = BY_ERRNO.get(error.errno or 0, (StorageError, "the file system returned an error"))
             hint = _WHO_MAY if type_ is storage_errors.StorageDeniedError else None
             if error.errno in {errno.EACCES, errno.EPERM}:
                 why += foreign_file(Path(self.path, key))  # not in the hint, which retention does not report
@@ -124,15 +130,21 @@ class Disk:
         except (FileNotFoundError, NotADirectoryError):
             raise storage_errors.BucketNotFoundError(
                 f"open {self.location}",
-                "there is no such folder",
-                hint="check that its disk is mounted, and the path; create it only if it never held backups",
+                "the folder does not exist",
+                hint=(
+                    "check the path, and that its disk is mounted; create the folder only if it never held "
+                    "backups"
+                ),
             ) from None
         if self._require_mount and not _is_mounted(folder):
             os.close(folder)
             raise storage_errors.BucketNotFoundError(
                 f"open {self.location}",
-                "no disk is mounted there, and spec.backup.target.requireMount is true",
-                hint="mount the disk; if the backups are in a folder of it, name that as pathPrefix",
+                "the folder is not a mount point, but spec.backup.target.requireMount is true",
+                hint=(
+                    "mount the disk; if the backups are in a subfolder of the mount point, set that "
+                    "subfolder as pathPrefix"
+                ),
             )
         return folder
 

@@ -19,8 +19,8 @@ def open_folder(target: Target, _credentials: Mapping[str, str], _again: object 
     """
     if not os.path.isabs(target.path):
         raise ConfigurationError(
-            "open a folder as target",
-            f"spec.backup.target.path is {target.path!r}, not an absolute path",
+            "open the target folder",
+            f"spec.backup.target.path must be an absolute path, but is {target.path!r}",
         )
     return FolderStore(target.path, require_mount=target.require_mount)
 

@@ -90,9 +90,9 @@ class FolderStore:
                 partial.write(body)
                 status = partial.replace(name, lambda there: _etag(there) == stored.etag)
         except ObjectNotFoundError as error:
-            raise ObjectChangedError(doing, "it was deleted meanwhile") from error
+            raise ObjectChangedError(doing, "the file was deleted in the meantime") from error
         if status is None:
-            raise ObjectChangedError(doing, "it was replaced meanwhile")
+            raise ObjectChangedError(doing, "the file was replaced in the meantime")
         return _stored(key, status)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
@@ -102,10 +102,10 @@ class FolderStore:
     def head(self, key: str) -> Stored:
         """One stat(2)."""
         *folders, name = _names(key)
-        with self._disk.doing("look at", key), self._folder(folders) as folder:
+        with self._disk.doing("inspect", key), self._folder(folders) as folder:
             status = os.stat(name, dir_fd=folder, follow_symlinks=False)
         if not stat.S_ISREG(status.st_mode):
-            raise ObjectNotFoundError(f"look at {self.location}/{key}", "it is not a file")
+            raise ObjectNotFoundError(f"inspect {self.location}/{key}", "the path is not a regular file")
         return _stored(key, status)
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
@@ -147,7 +147,9 @@ class FolderStore:
         except ObjectNotFoundError:
             return
         if not deleted:
-            raise ObjectChangedError(f"delete {self.location}/{stored.key}", "it was replaced meanwhile")
+            raise ObjectChangedError(
+                f"delete {self.location}/{stored.key}", "the file was replaced in the meantime"
+            )
 
     def delete_many(self, keys: Sequence[str]) -> Mapping[str, StorageError]:
         """As `delete`, but each folder is synced once."""
@@ -171,7 +173,10 @@ class FolderStore:
         swept = 0
         for names, entry in self._walk(_folders(prefix)):
             if is_partial(entry.name):
-                with self._disk.doing("sweep", "/".join((*names, entry.name))), self._folder(names) as folder:
+                with (
+                    self._disk.doing("clean up", "/".join((*names, entry.name))),
+                    self._folder(names) as folder,
+                ):
                     swept += remove_if_dead(folder, entry.name, self._calls)
         return swept
 
@@ -183,7 +188,7 @@ class FolderStore:
 
     def describe(self) -> StoreFacts:
         """The facts that the file system reports about the folder and its disk."""
-        with self._disk.doing("look at"), self._folder([]) as folder:
+        with self._disk.doing("inspect"), self._folder([]) as folder:
             status, disk = os.fstat(folder), os.fstatvfs(folder)
         mode = stat.S_IMODE(status.st_mode)
         return StoreFacts(
@@ -211,16 +216,18 @@ class FolderStore:
         try:
             status = os.fstat(file)
             if not stat.S_ISREG(status.st_mode):
-                raise ObjectNotFoundError(f"read {self.location}/{key}", "it is not a file")
+                raise ObjectNotFoundError(f"read {self.location}/{key}", "the path is not a regular file")
             if etag not in (None, _etag(status)):
-                raise ObjectChangedError(f"read {self.location}/{key}", "it was replaced meanwhile")
+                raise ObjectChangedError(
+                    f"read {self.location}/{key}", "the file was replaced in the meantime"
+                )
             rest = status.st_size
             while rest:
                 with self._disk.doing("read", key):
                     chunk = os.read(file, min(CHUNK, rest))
                 if not chunk:
                     raise ObjectChangedError(
-                        f"read {self.location}/{key}", "it became shorter while it was read"
+                        f"read {self.location}/{key}", "the file was truncated while it was being read"
                     )
                 rest -= len(chunk)
                 yield chunk

@@ -15,10 +15,11 @@ from bao_backup.adapters.storage.s3.codes import STORE as S3_STORE
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageDeniedError, StorageLoginError
 
-_HELD = SignMeaning(storage_errors.ObjectLockedError, "a hold protects it", "lift the hold")
+_HELD = SignMeaning(storage_errors.ObjectLockedError, "the object is protected by a hold", "release the hold")
 _PROJECT = SignMeaning(
     StorageDeniedError,
-    "the bucket has Requester Pays, and the project to bill is missing, not allowed, or without billing",
+    "the bucket uses Requester Pays, and the billing project is missing, not allowed, or has billing "
+    "disabled",
     "turn off Requester Pays for the bucket, or check the project's billing",
 )
 
@@ -37,7 +38,7 @@ _CODES: tuple[CodeRow, ...] = (
         "accessNotConfigured",
         StorageDeniedError,
         "the project's storage API is disabled",
-        "enable it in the project",
+        "enable the Cloud Storage API in the project",
     ),
     *rows(403, m.ACCOUNT, "accountDisabled"),
     *rows(403, m.LOCKED, "retentionPolicyNotMet", "RetentionPolicyNotMet"),
@@ -50,8 +51,8 @@ _CODES: tuple[CodeRow, ...] = (
         412,
         "orgPolicyConstraintFailed",
         StorageDeniedError,
-        "a policy of the organization forbids it",
-        "see its constraints",
+        "an organization policy forbids the request",
+        "check the constraints of the organization policy",
     ),
     *rows(500, m.UNAVAILABLE, "internalError"),
     *rows(503, m.UNAVAILABLE, "backendError"),
@@ -70,31 +71,34 @@ STORE = StoreErrors(
         "upload": "storage.objects.create (and storage.objects.delete to overwrite)",
         "create": "storage.objects.create",
         "read": "storage.objects.get",
-        "look at": "storage.objects.get",
+        "inspect": "storage.objects.get",
         "list": "storage.objects.list",
         "delete": "storage.objects.delete",
     },
 )
 
-_POOL = "check the pool's provider and condition, and who may impersonate the service account"
-NOT_GIVEN = SignMeaning(StorageLoginError, "the token was denied", _POOL)
+_POOL = (
+    "check the workload identity pool's provider and attribute condition, and who may impersonate the "
+    "service account"
+)
+NOT_GIVEN = SignMeaning(StorageLoginError, "the token request was denied", _POOL)
 
 TOKEN_SERVICE: tuple[CodeRow, ...] = (
     CodeRow(400, "invalid_grant", identity.EXPIRED, "expired"),
     CodeRow(400, "invalid_grant", identity.EXPIRED, "stale"),
-    row(400, "invalid_grant", StorageLoginError, "the token is not accepted", _POOL),
+    row(400, "invalid_grant", StorageLoginError, "the token was rejected", _POOL),
     row(
         400,
         "invalid_target",
         StorageLoginError,
-        "the pool or its provider is disabled, deleted, or wrong",
+        "the workload identity pool or its provider is disabled, deleted or invalid",
         "correct the audience in credentials.json, or enable the provider",
     ),
     row(
         403,
         "unauthorized_client",
         StorageLoginError,
-        "the provider's condition does not hold for this token",
+        "the token does not meet the provider's attribute condition",
         _POOL,
     ),
     *rows(403, NOT_GIVEN, "access_denied"),
@@ -104,9 +108,11 @@ TOKEN_SERVICE: tuple[CodeRow, ...] = (
         403,
         "PERMISSION_DENIED",
         StorageLoginError,
-        "this identity may not impersonate the service account",
-        "give this identity the role roles/iam.workloadIdentityUser on it",
+        "this identity is not allowed to impersonate the service account",
+        "grant this identity roles/iam.workloadIdentityUser on the service account",
     ),
-    row(404, "NOT_FOUND", StorageLoginError, "there is no such service account", "correct credentials.json"),
+    row(
+        404, "NOT_FOUND", StorageLoginError, "the service account does not exist", "correct credentials.json"
+    ),
     *rows(429, identity.BUSY, "RESOURCE_EXHAUSTED"),
 )

@@ -45,7 +45,7 @@ class CredentialSource(msgspec.Struct):
     @property
     def in_words(self) -> str:
         """For errors, without a query."""
-        return f"the token in {self.file}" if self.file else f"the token of {self.url.partition('?')[0]}"
+        return f"the token in {self.file}" if self.file else f"the token from {self.url.partition('?')[0]}"
 
 
 class AmazonToken(NamedTuple):
@@ -56,7 +56,7 @@ class AmazonToken(NamedTuple):
     #: Empty: use the machine's metadata service, at `metadata`.
     region: str
     metadata: str
-    in_words: str = "the identity at AWS"
+    in_words: str = "the AWS identity"
 
 
 Subject = CredentialSource | AmazonToken
@@ -70,12 +70,16 @@ def choose_subject(
     `name` is that of the configuration, and `doing` the action, for errors.
     """
     if source.executable is not None:
-        why = f"{name}: its credential_source is a program, and bao-backup runs none"
+        why = f"{name}: credential_source is an executable, which bao-backup does not run"
         raise ConfigurationError(
-            doing, why, hint="let that program write its token into a file, and name the file"
+            doing,
+            why,
+            hint="have the executable write its token to a file, and use that file as credential_source",
         )
     if fault := _fault_at_amazon(source) if source.environment_id else _fault(source):
-        raise ConfigurationError(doing, f"{name}: its credential_source {fault}", hint="create it again")
+        raise ConfigurationError(
+            doing, f"{name}: credential_source {fault}", hint="generate the credentials file again"
+        )
     return _of_amazon(source, environment, doing) if source.environment_id else source
 
 
@@ -95,10 +99,10 @@ def _fault(source: CredentialSource) -> str:
     if form.type != "text" and not (form.type == "json" and form.subject_token_field_name):
         return "has a format that is neither text nor json with subject_token_field_name"
     if source.file or not source.url:
-        return "" if source.file else "names neither file, url nor environment_id"
+        return "" if source.file else "has no file, url or environment_id"
     safe = parts.scheme == "https" or (parts.scheme == "http" and is_local(source.url))
     if not (parts.hostname and safe) or parts.username or parts.fragment:
-        return "has a url that is neither https nor of this machine"
+        return "has a url that is neither https nor local to this machine"
     valid = all(_HEADER.fullmatch("\n".join(header)) for header in source.headers.items())
     return "" if valid else "has an invalid header"
 
@@ -106,8 +110,8 @@ def _fault(source: CredentialSource) -> str:
 def _fault_at_amazon(source: CredentialSource) -> str:
     parts = _parts(source.regional_cred_verification_url)
     if parts.scheme != "https" or not (parts.hostname or "").startswith("sts.") or parts.username:
-        return "has a regional_cred_verification_url that is not a URL of AWS's token service"
-    return "" if source.environment_id == "aws1" else "has an environment_id that is not aws1"
+        return "has a regional_cred_verification_url that is not an AWS STS URL"
+    return "" if source.environment_id == "aws1" else "has an environment_id other than aws1"
 
 
 def _parts(url: str) -> SplitResult:

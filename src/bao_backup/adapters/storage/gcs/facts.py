@@ -65,7 +65,7 @@ def ask_facts(reader: BucketReader) -> StoreFacts:
     """
     name = quote(reader.target.bucket, safe="")
     try:
-        answer = reader.get("look at", f"storage/v1/b/{name}?fields={quote(_FIELDS, safe='')}")
+        answer = reader.get("inspect", f"storage/v1/b/{name}?fields={quote(_FIELDS, safe='')}")
     except StorageDeniedError:
         unseen = UnknownFact.NOT_PERMITTED
         return StoreFacts(
@@ -74,7 +74,9 @@ def ask_facts(reader: BucketReader) -> StoreFacts:
     try:
         bucket = msgspec.json.decode(answer.body, type=_Bucket)
     except msgspec.MsgspecError as error:
-        raise StorageError(reader.translator.named("look at"), "the answer describes no bucket") from error
+        raise StorageError(
+            reader.translator.named("inspect"), "the response is not valid bucket metadata"
+        ) from error
     return _facts(bucket)
 
 
@@ -89,7 +91,7 @@ def _facts(bucket: _Bucket) -> StoreFacts:
         lock_default=f"for {days:g} days, by the bucket's retention policy" if days else "",
         lifecycle=tuple(rule for each in bucket.lifecycle.rule for rule in _expiries(each)),
         abandoned=_ABANDONED,
-        encryption=bucket.encryption.default_kms_key_name or "Google's own keys",
+        encryption=bucket.encryption.default_kms_key_name or "Google-managed keys",
     )
 
 

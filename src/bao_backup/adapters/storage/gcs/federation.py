@@ -41,9 +41,9 @@ def _read(source: CredentialSource, asking: RequestContext) -> str:
         try:
             return transport.checked(_field(read_text(source.file, doing, kind=StorageLoginError), field))
         except StorageLoginError:
-            hint = f"mount it there; the token is expected in the field {field} of JSON"
+            hint = f"mount the token at that path; it must be in the JSON field {field}"
             raise StorageLoginError(
-                doing, "the token file cannot be read, or contains no token", hint=hint
+                doing, "the token file is unreadable or contains no token", hint=hint
             ) from None
     asking.translator.hide(*source.headers.values())
     answer = transport.send("GET", source.url, source.headers)

@@ -29,10 +29,10 @@ def exempt(reader: BucketReader, key: str, until: datetime | None) -> bool:
         return False
     path = f"storage/v1/b/{quote(reader.target.bucket, safe='')}/o/{quote(key, safe='')}"
     try:
-        found = msgspec.json.decode(reader.get("look at", path).body, type=_Held)
+        found = msgspec.json.decode(reader.get("inspect", path).body, type=_Held)
     except msgspec.MsgspecError as error:
         raise StorageError(
-            reader.translator.named("look at", key), "the answer describes no object"
+            reader.translator.named("inspect", key), "the response is not valid object metadata"
         ) from error
     if until is not None and not found.temporary_hold:
         reader.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=True, metadata={MARK: "pin"})))

@@ -31,8 +31,8 @@ VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
 #: The types of the files that gcloud writes for a person.
 _OF_PEOPLE = ("authorized_user", "external_account_authorized_user", "impersonated_service_account")
 #: The hint for every invalid credentials file.
-WHOLE_FILE = "give the JSON file as Google made it: whole and unchanged, and not the private key alone"
-REMEDY = f"give credentials.json beside it, or {VARIABLE}, or a workload identity to the pod"
+WHOLE_FILE = "use the complete, unmodified JSON file from Google, not just the private key"
+REMEDY = f"add credentials.json to the credentials, set {VARIABLE}, or give the pod a workload identity"
 #: The fields of an external account that google-auth gets. None names a program, and the URLs are checked.
 _URLS = ("token_url", "service_account_impersonation_url")
 _FIELDS = (
@@ -86,7 +86,7 @@ class GcloudLogin(NamedTuple):
     @property
     def in_words(self) -> str:
         """For people."""
-        return "the login of gcloud (application default credentials)"
+        return "the gcloud login (application default credentials)"
 
 
 Identity = ServiceAccount | ExternalAccount | GcloudLogin | Machine
@@ -146,7 +146,7 @@ def _login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin
     except (ConfigurationError, LimitError, ValueError, AttributeError):
         return None  # errors in an explicitly named file are reported when it is read
     if source:  # the account that impersonates another is an external one
-        choose_subject(_source(source, doing), "the login of gcloud", environment, doing)
+        choose_subject(_source(source, doing), "the gcloud login", environment, doing)
     return GcloudLogin(info) if kind in _OF_PEOPLE else None
 
 
@@ -154,7 +154,7 @@ def _source(source: object, doing: str) -> CredentialSource:
     try:
         return msgspec.convert(source, type=CredentialSource)
     except msgspec.MsgspecError:
-        why = "the login of gcloud has an invalid credential_source"
+        why = "the gcloud login has an invalid credential_source"
         raise ConfigurationError(doing, why, hint=WHOLE_FILE) from None
 
 
@@ -166,9 +166,7 @@ def _of_file(
         given = msgspec.convert(info, type=_Credentials)
     except (msgspec.MsgspecError, ValueError, RecursionError):
         # The cause could show a part of the credentials.
-        raise ConfigurationError(
-            doing, f"{name} is not a credentials file in JSON", hint=WHOLE_FILE
-        ) from None
+        raise ConfigurationError(doing, f"{name} is not a JSON credentials file", hint=WHOLE_FILE) from None
     match given.type:
         case "service_account":
             return _service_account(given, name, doing)
@@ -179,7 +177,7 @@ def _of_file(
     raise ConfigurationError(
         doing,
         f"{name} has an unknown type",
-        hint="use a service account's key, or an external account's configuration",
+        hint="use a service account key or an external account configuration",
     )
 
 
@@ -225,9 +223,13 @@ def _signer(pem: str, key_id: str) -> Signer:
 def _check_external(given: _Credentials, name: str, doing: str) -> None:
     if not given.audience or not given.subject_token_type:
         raise ConfigurationError(
-            doing, f"{name} lacks audience or subject_token_type", hint="create it again"
+            doing,
+            f"{name} is missing audience or subject_token_type",
+            hint="generate the credentials file again",
         )
     for field in _URLS:
         url = getattr(given, field)
         if (url or field == "token_url") and split_endpoint(url, f"{field} of {name}").scheme != "https":
-            raise ConfigurationError(doing, f"{field} of {name} must be https: a token is sent to it")
+            raise ConfigurationError(
+                doing, f"{field} of {name} must use https, because a token is sent to it"
+            )

@@ -87,7 +87,9 @@ class GoogleBucket(CloudStore):
         """
         seen = self.head(key)
         if made.generation and seen.version not in (None, made.generation):
-            raise ObjectChangedError(f"upload {self.location}/{key}", "another object took its place")
+            raise ObjectChangedError(
+                f"upload {self.location}/{key}", "the object was replaced after the upload"
+            )
         return Stored(
             key=key,
             size=size,
@@ -120,7 +122,7 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
 
     fresh = ReloadedCredentials(choose(credentials), choose, again, credentials)
     authorities = checked_authorities(
-        credentials.get("caCert", ""), "read caCert beside the storage credentials"
+        credentials.get("caCert", ""), "read caCert from the storage credentials"
     )
     translator = Translator(location, STORE)
     # The token service is another server than the store: its certificate is always verified.

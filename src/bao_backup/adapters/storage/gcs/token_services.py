@@ -86,12 +86,12 @@ def ask_machine(
     machine: Machine, asking: RequestContext, login: Callable[[GoogleRequest], T], remedy: str
 ) -> T:
     """Call `login` with the way to the metadata service. Raises StorageError."""
-    doing = f"{asking.doing} with the machine's identity of {machine.url}"
+    doing = f"{asking.doing} with the machine's identity from {machine.url}"
     transport = Transport(asking, doing, nearby=True, pauses=MACHINE_PAUSES)
 
     def refusal(answer: HttpAnswer) -> StorageError:
         if answer.status in (400, 403, 404):
-            return none_found(doing, f"it refused ({answer.status})", remedy)
+            return none_found(doing, f"access was refused ({answer.status})", remedy)
         return _refused(transport, answer)
 
     return of_machine(
@@ -125,9 +125,9 @@ def _by_machine(identity: Machine, asking: RequestContext, scope: str) -> Google
 def _by_exchange(identity: ExternalAccount, asking: RequestContext, scope: str) -> GoogleToken:
     from bao_backup.adapters.storage.gcs.federation import federated  # noqa: PLC0415
 
-    doing = f"{asking.doing} with {identity.subject.in_words} and {identity.info['token_url']}"
+    doing = f"{asking.doing} with {identity.subject.in_words} via {identity.info['token_url']}"
     if url := identity.info.get("service_account_impersonation_url"):
-        doing += f", as the service account of {url}"
+        doing += f", impersonating the service account at {url}"
     transport = Transport(asking, doing)
 
     def exchange() -> GoogleToken:
@@ -156,7 +156,7 @@ def _by_gcloud(identity: GcloudLogin, asking: RequestContext, scope: str) -> Goo
         if answer.status == 429 or answer.status >= 500:
             return _refused(transport, answer._replace(body=b""))
         hint = "log in again: gcloud auth application-default login"
-        return StorageLoginError(transport.doing, f"Google refuses it ({answer.status})", hint=hint)
+        return StorageLoginError(transport.doing, f"Google rejected the login ({answer.status})", hint=hint)
 
     return transport.run(lambda: refreshed(read(identity.info), GoogleRequest(transport)), refusal, "token")
 

@@ -42,7 +42,8 @@ LARGEST = 5 * 1024**4
 #: Google's names for the modes.
 LOCK_MODES = {LockMode.GOVERNANCE: "Unlocked", LockMode.COMPLIANCE: "Locked"}
 _LOCK_HINT = (
-    "objectLock needs a bucket with object retention enabled, and the right storage.objects.setRetention"
+    "objectLock requires a bucket with object retention enabled, and the storage.objects.setRetention "
+    "permission"
 )
 
 _RANGE = re.compile(r"bytes=0-(\d+)")
@@ -109,7 +110,9 @@ class GcsUploads:
                     self._ask("DELETE", session.url, session.key, link=link)
                 raise
         if made is None:
-            raise StorageUnavailableError(self._doing(key), "the store did not confirm the complete object")
+            raise StorageUnavailableError(
+                self._doing(key), "the store did not confirm that the upload is complete"
+            )
         self._check(made, key, digest.digest())
         return made
 
@@ -177,7 +180,7 @@ class GcsUploads:
         """
         error: BaoBackupError | None = None
         if made.md5_hash and made.md5_hash != _base64(digest):
-            error = StoredDiffersError(self._doing(key), "the store's MD5 differs from that of the data")
+            error = StoredDiffersError(self._doing(key), "the store's MD5 does not match the uploaded data")
         elif self._target.object_lock and (made.retention is None or not made.retention.retain_until_time):
             error = StorageError(self._doing(key), "the store did not lock the object", hint=_LOCK_HINT)
         if error is None:
@@ -199,7 +202,7 @@ class GcsUploads:
         if answer.status not in (200, 201):
             raise self._translator.answered(answer.status, answer.text, "upload", key, answer.headers)
         if not location:
-            raise StorageError(self._doing(key), "the store returned no upload address")
+            raise StorageError(self._doing(key), "the store returned no upload URL")
         # The URL itself grants write access, so it is a secret. Its host is replaced by the configured one.
         address = urlsplit(location)
         self._translator.hide(address.query, *parse_qs(address.query).get("upload_id", []))
@@ -221,7 +224,9 @@ class GcsUploads:
                 if at == part.end and not part.last:
                     return None
                 if asked and at == before:
-                    raise StorageUnavailableError(self._doing(session.key), "the store accepts no more bytes")
+                    raise StorageUnavailableError(
+                        self._doing(session.key), "the store stopped accepting data"
+                    )
 
         return call_with_retries(attempt, self._target)
 
@@ -247,7 +252,7 @@ class GcsUploads:
         match = _RANGE.fullmatch(answer.headers.get("range", ""))
         reached = int(match.group(1)) + 1 if match else 0
         if not part.offset <= reached <= part.end:
-            raise StorageError(doing, f"the store has {reached} bytes, and {part.end} were to come")
+            raise StorageError(doing, f"the store reports {reached} bytes received, expected {part.end}")
         return reached
 
     def _made(self, answer: HttpAnswer, key: str, size: int | None = None) -> CreatedObject:
@@ -256,9 +261,9 @@ class GcsUploads:
         try:
             made = msgspec.json.decode(answer.body, type=CreatedObject)
         except msgspec.MsgspecError as error:
-            raise StorageError(self._doing(key), "the answer describes no object") from error
+            raise StorageError(self._doing(key), "the response is not valid object metadata") from error
         if size is not None and made.size != str(size):
-            why = f"the object has {made.size[:20] or 'no'} bytes, and {size} were sent"
+            why = f"the object has {made.size[:20] or 'no'} bytes, but {size} were sent"
             raise StorageError(self._doing(key), why)
         return made
 

@@ -41,7 +41,9 @@ def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
     if not usable or parts.username or parts.password or parts.query or parts.fragment:
         # The value is not shown: it may contain a password.
         raise ConfigurationError(
-            f"read {name}", "it is not a plain http or https URL", hint="write it as https://host:port"
+            f"read {name}",
+            "the value is not a plain http or https URL",
+            hint="use the form https://host:port",
         )
     return parts
 
@@ -54,7 +56,9 @@ def refuse_variables(names: tuple[str, ...], environment: Mapping[str, str], doi
     for name in names:
         if environment.get(name):
             raise ConfigurationError(
-                doing, f"{name} is set, and would interfere", hint="unset it: bao-backup does not use it"
+                doing,
+                f"{name} is set, and would interfere with the store's settings",
+                hint="unset the variable: bao-backup does not use it",
             )
 
 
@@ -64,8 +68,11 @@ def client_options(target: Target, endpoint: str, authorities: str) -> ClientCon
     Raises ConfigurationError for plain HTTP that the target does not allow.
     """
     if is_exposed(endpoint) and not target.allow_insecure:
-        why = "over plain HTTP everybody on the way can read the credentials and change the backups"
-        hint = "use https; to accept it, set allowInsecure in spec.backup.target or in the target's URL"
+        why = "plain HTTP lets anyone on the network path read the credentials and modify the backups"
+        hint = (
+            "use https, or accept the risk by setting allowInsecure in spec.backup.target or in the target "
+            "URL"
+        )
         raise ConfigurationError(f"use the store at {endpoint}", why, hint=hint)
     client: ClientConfig = {
         "allow_http": urlsplit(endpoint).scheme == "http",
@@ -77,8 +84,11 @@ def client_options(target: Target, endpoint: str, authorities: str) -> ClientCon
         client["root_certificate"] = authorities
     if proxy := proxy_for(endpoint, target.proxy):
         if proxy.socks:
-            why, hint = "stores cannot use a SOCKS proxy", "use an HTTP proxy, or add the store to NO_PROXY"
-            raise ConfigurationError(f"use the proxy {proxy} of {proxy.source}", why, hint=hint)
+            why, hint = (
+                "SOCKS proxies are not supported for stores",
+                "use an HTTP proxy, or add the store to NO_PROXY",
+            )
+            raise ConfigurationError(f"use the proxy {proxy} from {proxy.source}", why, hint=hint)
         client["proxy_url"] = proxy.url
     elif host := _host_without_proxy(endpoint):
         client["proxy_url"], client["proxy_excludes"] = NOWHERE, host
@@ -124,5 +134,5 @@ def checked_authorities(authorities: str, doing: str) -> str:
         try:
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=authorities)
         except (ssl.SSLError, ValueError) as error:
-            raise ConfigurationError(doing, "it holds no usable PEM certificate") from error
+            raise ConfigurationError(doing, "no valid PEM certificate was found") from error
     return authorities

@@ -16,9 +16,9 @@ def read_xml(body: bytes) -> ET.Element:
         # expat limits the expansion of entities since 2.4.
         root = ET.fromstring(body)  # noqa: S314
     except ET.ParseError as error:
-        raise ValueError(f"the answer is not XML ({error})") from error
+        raise ValueError(f"the response is not XML ({error})") from error
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]
     if root.tag.lower() == "html":
-        raise ValueError("the answer is a web page")
+        raise ValueError("the response is an HTML page")
     return root

@@ -62,7 +62,7 @@ class ChunkSource:
             if self.size > self._most:
                 raise StorageError(
                     "upload the snapshot",
-                    f"it is larger than {self._most} bytes, which is 10,000 parts",
+                    f"the snapshot is larger than {self._most} bytes, the limit for 10,000 parts",
                     hint="raise spec.backup.target.partSize",
                 )
         except StopIteration:

@@ -77,13 +77,13 @@ class ObjectReading:
         meta = result.meta
         etag = read_etag(meta["e_tag"])
         if None not in (self.etag, etag) and etag != self.etag:
-            raise ObjectChangedError(doing, "it was replaced while it was read")
+            raise ObjectChangedError(doing, "the object was replaced while it was being read")
         if result.range[0] != self.offset:
-            raise InternalError(doing, f"asked for byte {self.offset}, got byte {result.range[0]}")
+            raise InternalError(doing, f"requested byte {self.offset}, but got byte {result.range[0]}")
         self.etag, self._size = etag or self.etag, meta["size"]
         return iter(result.stream(min_chunk_size=CHUNK))
 
     def check_end(self, doing: str) -> None:
         """Raise an error if the stream ended early."""
         if not self.done:
-            raise StorageUnavailableError(doing, f"it ended at byte {self.offset} of {self._size}")
+            raise StorageUnavailableError(doing, f"the download ended at byte {self.offset} of {self._size}")

@@ -20,7 +20,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import check_key
 
-_BROKEN = "upgrade the store: its lists cannot be read"
+_BROKEN = "upgrade the store: its list responses are invalid"
 #: Objects on the first page after a key: those of a batch of deletions fit.
 SHORT_PAGE = 200
 
@@ -48,12 +48,14 @@ def list_pages(ask: Callable[[str], ListingPage], doing: str) -> Iterator[Stored
         try:
             page = ask(token)
         except ValueError as error:
-            raise StorageError(doing, f"the store's list cannot be read: {error}", hint=_BROKEN) from error
+            raise StorageError(
+                doing, f"the store returned an invalid listing: {error}", hint=_BROKEN
+            ) from error
         yield from (stored for stored in page.objects if _is_valid(stored.key))
         if not page.next_token:
             return
         if page.next_token == token:
-            raise StorageError(doing, "the store returns the same page repeatedly", hint=_BROKEN)
+            raise StorageError(doing, "the store keeps returning the same page", hint=_BROKEN)
         token = page.next_token
 
 
@@ -95,7 +97,7 @@ def read_page(answer: ET.Element) -> ListingPage:
     Source: Amazon S3 API Reference, "ListObjectsV2". Google's XML API has the same one.
     """
     if answer.tag != "ListBucketResult":
-        raise ValueError(f"it is of the kind {answer.tag[:40]}")
+        raise ValueError(f"unexpected XML element {answer.tag[:40]}")
     decode = unquote_plus if answer.findtext("EncodingType") == "url" else str
     objects = [
         Stored(
@@ -110,7 +112,7 @@ def read_page(answer: ET.Element) -> ListingPage:
     if answer.findtext("IsTruncated", "").lower() != "true":
         return ListingPage(objects, "")
     if not token:
-        raise ValueError("it names no next page")
+        raise ValueError("the continuation token is missing")
     return ListingPage(objects, token)
 
 

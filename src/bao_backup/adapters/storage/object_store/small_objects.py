@@ -64,7 +64,7 @@ class SmallObjects:
 
     def head(self, key: str) -> ObjectMeta:
         """Describe an object. Raises ObjectNotFoundError, or another StorageError."""
-        return self.ask("look at", key, lambda: obstore.head(self.client, key))
+        return self.ask("inspect", key, lambda: obstore.head(self.client, key))
 
     def create(self, key: str, body: bytes) -> PutResult:
         """Write an object if there is none. Raises ObjectExistsError, or another StorageError."""
@@ -95,10 +95,12 @@ class SmallObjects:
             if result is not None:
                 return result
             if read_etag(self.head(key)["e_tag"]) != stored.etag:
-                raise ObjectChangedError(self._translator.named("upload", key), "it was replaced meanwhile")
+                raise ObjectChangedError(
+                    self._translator.named("upload", key), "the object was replaced in the meantime"
+                )
             return self.ask("upload", key, lambda: self._write(key, body, "overwrite"))
         except ObjectNotFoundError as error:
-            raise ObjectChangedError(error.doing, "it was deleted meanwhile") from error
+            raise ObjectChangedError(error.doing, "the object was deleted in the meantime") from error
 
     def _put(self, key: str, body: bytes, mode: PutMode) -> PutResult | None:
         """Write an object under a condition. None if the store does not support conditions."""
@@ -131,7 +133,7 @@ class SmallObjects:
         return True
 
     def _exists(self, key: str, retries: int = 0) -> ObjectExistsError:
-        error = ObjectExistsError(self._translator.named("create", key), "there is one already")
+        error = ObjectExistsError(self._translator.named("create", key), "the object already exists")
         error.retries = retries
         return error
 

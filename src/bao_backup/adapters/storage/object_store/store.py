@@ -44,7 +44,7 @@ PAGE = 1000
 #: An upload of up to so many bytes is held in memory, if another client may have to repeat it.
 REPEATABLE = 8 * MIB
 
-_BROKEN_LIST = "upgrade the store: its lists do not advance"
+_BROKEN_LIST = "upgrade the store: its pagination is broken"
 
 Sweep = Callable[[str, float], int]
 #: From keys and a function that deletes one object: the keys that may still exist, with the errors.
@@ -252,7 +252,7 @@ class CloudStore:
                 return
             for meta in page:
                 if meta["path"] == first:
-                    why = "the store returns the same page repeatedly"
+                    why = "the store keeps returning the same page"
                     raise StorageError(self._translator.named("list", folder), why, hint=_BROKEN_LIST)
                 ordered = ordered and not after < meta["path"] < last
                 first, last = first or meta["path"], max(last, meta["path"])
@@ -290,7 +290,7 @@ class CloudStore:
             there = self.head(stored.key)
             if None not in (stored.etag, there.etag) and stored.etag != there.etag:
                 doing = f"delete {self._location}/{stored.key}"
-                raise ObjectChangedError(doing, "it was replaced meanwhile")
+                raise ObjectChangedError(doing, "the object was replaced in the meantime")
             self._place.delete_exactly(replace(there, locked_until=stored.locked_until))
         except ObjectNotFoundError:
             return
@@ -309,7 +309,7 @@ class CloudStore:
     def sweep(self, prefix: str, dead_after: float = DEAD_AFTER) -> int:
         """Abort abandoned uploads."""
         folder = check_prefix(prefix)
-        with self._translator.doing("sweep", folder):
+        with self._translator.doing("clean up", folder):
             return self._place.sweep(folder, dead_after)
 
     def now(self, prefix: str) -> datetime | None:

@@ -47,9 +47,12 @@ def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> Obj
         commands = [shlex.join(command) for each in sorted(keys) if (command := tiers.thaw_command(each))]
     except StorageError:
         return error
-    hint = "it is being thawed, which takes hours: try again later"
+    hint = "the object is being restored from the archive tier, which takes hours: try again later"
     if commands:
-        hint = f"thaw it, which takes hours, and try again: {'; '.join(commands)}"
+        hint = (
+            "restore the object from the archive tier, which takes hours, and try again: "
+            f"{'; '.join(commands)}"
+        )
     return ObjectArchivedError(error.doing, error.why, hint=hint, details=error.details)
 
 

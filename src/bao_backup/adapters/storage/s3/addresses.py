@@ -61,10 +61,12 @@ def token_service(target: Target, region: str, environment: Mapping[str, str]) -
             continue
         if split_endpoint(url, name).scheme != "https":
             raise ConfigurationError(
-                f"assume a role with the token service of {name}",
-                "the token service's URL must be https",
-                hint="keys would be sent in clear text; use TLS for the store, or set an https URL as"
-                f" {STS_ENDPOINT}",
+                f"assume a role with the token service from {name}",
+                "the token service URL must use https",
+                hint=(
+                    f"keys would be sent in clear text; use TLS for the store, or set {STS_ENDPOINT} to an "
+                    "https URL"
+                ),
             )
         return TokenService(f"{url.rstrip('/')}/", name == ENDPOINT)
     return TokenService(f"{amazon_url('sts', region, environment)}/", False)
@@ -79,7 +81,8 @@ def container_service(environment: Mapping[str, str]) -> str:
     if relative:
         if not relative.startswith("/"):
             raise ConfigurationError(
-                "read AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "it is not a path that begins with a slash"
+                "read AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+                "the value must be a path that starts with a slash",
             )
         return TASK_SERVICE + relative
     name = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
@@ -95,8 +98,8 @@ def container_service(environment: Mapping[str, str]) -> str:
     if not usable or (is_exposed(url) and host not in OF_CONTAINERS):
         raise ConfigurationError(
             f"read {name}",
-            "it is neither an https URL nor an address of this machine",
-            hint="remove it, or use https",
+            "the value is neither an https URL nor a local address",
+            hint="unset the variable, or use https",
         )
     return url
 

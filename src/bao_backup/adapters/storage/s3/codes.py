@@ -28,14 +28,18 @@ class ChecksumRequiredError(StorageError):
 _OPTIONS = "correct spec.backup.target.s3"
 _CHECKSUM = SignMeaning(
     ChecksumRequiredError,
-    "the bucket locks its objects, and accepts none without a checksum",
-    "set spec.backup.target.s3.checksum to SHA256, and let no proxy remove the checksum's header",
+    "the bucket has object lock enabled, which requires a checksum on every upload",
+    "set spec.backup.target.s3.checksum to SHA256, and make sure that no proxy strips the checksum header",
 )
 _ACCESS_KEY = SignMeaning(
-    StorageLoginError, "the store does not know the access key", "correct it, or create another"
+    StorageLoginError,
+    "the store does not recognize the access key",
+    "correct the access key, or create a new one",
 )
-_SECRET_KEY = SignMeaning(StorageLoginError, "the secret key is not that of the access key", "correct it")
-_NO_BUCKET_NAMED = SignMeaning(storage_errors.BucketNotFoundError, "the bucket's name is invalid")
+_SECRET_KEY = SignMeaning(
+    StorageLoginError, "the secret key does not match the access key", "correct the secret key"
+)
+_NO_BUCKET_NAMED = SignMeaning(storage_errors.BucketNotFoundError, "the bucket name is invalid")
 
 _CODES: tuple[CodeRow, ...] = (
     CodeRow(403, "AccessDenied", m.LOCKED, "object lock"),
@@ -54,8 +58,8 @@ _CODES: tuple[CodeRow, ...] = (
         405,
         "MethodNotAllowed",
         StorageDeniedError,
-        "the store does not allow this for this object",
-        "check whether it was deleted",
+        "the store does not allow this operation on this object",
+        "check whether the object was deleted",
     ),
     CodeRow(403, "SignatureDoesNotMatch", m.CLOCK, "Signature expired"),
     CodeRow(403, "SignatureDoesNotMatch", m.CLOCK, "Signature not yet current"),
@@ -96,21 +100,24 @@ _CODES: tuple[CodeRow, ...] = (
     *rows(400, m.KEY, "KMS.DisabledException", "KMS.NotFoundException", "KMS.KMSInvalidStateException"),
     *rows(400, m.KEY, "KMS.InvalidKeyUsageException", "KMS.KeyUnavailableException", "kms:KeyNotFound"),
     *rows(403, m.KEY_DENIED, "KMSAccessDenied", "KMS.AccessDeniedException", "kms:NotAuthorized"),
-    row(400, "InvalidTag", StorageError, "the store does not accept these tags", _OPTIONS),
-    row(400, "InvalidStorageClass", StorageError, "the store has no such storage class", _OPTIONS),
+    row(400, "InvalidTag", StorageError, "the store rejected the tags", _OPTIONS),
+    row(400, "InvalidStorageClass", StorageError, "the store does not support this storage class", _OPTIONS),
     row(
         400,
         "InvalidEncryptionAlgorithmError",
         StorageError,
-        "the store does not support this encryption",
+        "the store does not support this encryption algorithm",
         _OPTIONS,
     ),
-    row(501, "NotImplemented", StorageError, "the store does not support this", _OPTIONS),
+    row(501, "NotImplemented", StorageError, "the store does not support this operation", _OPTIONS),
     row(400, "EntityTooSmall", StorageError, "a part is smaller than the store allows", m.PART_SIZE),
     *rows(400, m.LARGE, "EntityTooLarge"),
 )
 
-_LOOK = "s3:GetObject, and s3:ListBucket on the bucket (without it, the store also denies missing objects)"
+_LOOK = (
+    "s3:GetObject, and s3:ListBucket on the bucket (without it, a missing object is reported as access "
+    "denied)"
+)
 
 STORE = StoreErrors(
     _CODES,
@@ -118,21 +125,21 @@ STORE = StoreErrors(
         "upload": "s3:PutObject",
         "create": "s3:PutObject",
         "read": _LOOK,
-        "look at": _LOOK,
+        "inspect": _LOOK,
         "list": "s3:ListBucket on the bucket",
         "delete": "s3:DeleteObject",
-        "sweep": "s3:ListBucketMultipartUploads on the bucket, s3:ListMultipartUploadParts"
+        "clean up": "s3:ListBucketMultipartUploads on the bucket, s3:ListMultipartUploadParts"
         " and s3:AbortMultipartUpload",
-        "lock": "s3:PutObjectRetention, on a bucket that was made with object lock",
+        "lock": "s3:PutObjectRetention, on a bucket created with object lock",
     },
 )
 
-_TRUST_POLICY = "the role's trust policy has to allow this token's issuer, audience and subject"
-ROLE = SignMeaning(StorageLoginError, "the role was denied", _TRUST_POLICY)
+_TRUST_POLICY = "the role's trust policy must allow this token's issuer, audience and subject"
+ROLE = SignMeaning(StorageLoginError, "permission to assume the role was denied", _TRUST_POLICY)
 PARAMETER = SignMeaning(
-    StorageLoginError, "the role or the token is not accepted", f"correct roleArn; {_TRUST_POLICY}"
+    StorageLoginError, "the role or the token was rejected", f"correct roleArn; {_TRUST_POLICY}"
 )
-_TOKEN = SignMeaning(StorageLoginError, "the token is not accepted", _TRUST_POLICY)
+_TOKEN = SignMeaning(StorageLoginError, "the token was rejected", _TRUST_POLICY)
 
 TOKEN_SERVICE: tuple[CodeRow, ...] = (
     CodeRow(400, "InvalidIdentityToken", identity.EXPIRED, "expired"),
@@ -141,13 +148,13 @@ TOKEN_SERVICE: tuple[CodeRow, ...] = (
     *rows(403, _TOKEN, "IDPRejectedClaim", "InvalidClientTokenId"),
     *rows(400, _TOKEN, "InvalidIdentityToken"),
     *rows(400, PARAMETER, "InvalidParameterValue"),
-    row(400, "ValidationError", StorageLoginError, "the role's name is invalid", "correct roleArn"),
+    row(400, "ValidationError", StorageLoginError, "the role name is invalid", "correct roleArn"),
     row(
         403,
         "RegionDisabledException",
         StorageError,
         "the token service is disabled in this region",
-        "set s3.stsEndpoint, or region",
+        "set s3.stsEndpoint or region",
     ),
     row(
         400,
@@ -163,7 +170,7 @@ TOKEN_SERVICE: tuple[CodeRow, ...] = (
 
 _ASSOCIATION = "check the pod identity association of this ServiceAccount, and its role's trust policy"
 POD_ROLE = SignMeaning(
-    StorageLoginError, "the container has no role, or its token is not accepted", _ASSOCIATION
+    StorageLoginError, "the container has no role, or its token was rejected", _ASSOCIATION
 )
 
 POD_IDENTITY: tuple[CodeRow, ...] = (
@@ -172,7 +179,7 @@ POD_IDENTITY: tuple[CodeRow, ...] = (
         404,
         "ResourceNotFoundException",
         StorageLoginError,
-        "the pod's ServiceAccount has no association with a role",
+        "the pod's ServiceAccount is not associated with a role",
         _ASSOCIATION,
     ),
     *rows(400, identity.EXPIRED, "ExpiredTokenException"),

@@ -98,7 +98,9 @@ class Deletes:
     def _refused(self, answer: ET.Element, keys: Sequence[str]) -> dict[str, StorageError]:
         """The objects that the answer says were not deleted, each with the reason."""
         if answer.tag != "DeleteResult":
-            error = StorageError(self._translator.named("delete from"), "the answer has an unexpected format")
+            error = StorageError(
+                self._translator.named("delete from"), "the response has an unexpected format"
+            )
             return dict.fromkeys(keys, error)
         failed: dict[str, StorageError] = {}
         for each in answer.iter("Error"):
@@ -112,6 +114,8 @@ class Deletes:
             row = find_row(STORE.codes, fields.get("Code", ""), text)
             failed[key] = self._translator.answered(row.status if row else 0, text, "delete", key)
         if not failed.keys() <= set(keys):
-            error = StorageError(self._translator.named("delete from"), "the answer is about other objects")
+            error = StorageError(
+                self._translator.named("delete from"), "the response lists objects that were not requested"
+            )
             return dict.fromkeys(keys, error)
         return failed

@@ -60,8 +60,10 @@ def resolve(service: str, region: str, variants: Mapping[str, bool]) -> str:
         return str(rules.resolve_endpoint(Region=region, **variants).url)
     except EndpointResolutionError as error:
         names = " and ".join(VARIANTS[key] for key, wanted in variants.items() if wanted)
-        doing = f"find the endpoint of {service} in {region}"
-        raise ConfigurationError(doing, str(error), hint=f"unset {names}, or name the endpoint") from error
+        doing = f"resolve the {service} endpoint in {region}"
+        raise ConfigurationError(
+            doing, str(error), hint=f"unset {names}, or set the endpoint explicitly"
+        ) from error
 
 
 def is_amazon(host: str) -> bool:
@@ -72,8 +74,10 @@ def is_amazon(host: str) -> bool:
 
 def _domain(region: str) -> str:
     if not _REGION.fullmatch(region):  # it becomes a part of a host name
-        doing = "read the region of the bucket"
-        raise ConfigurationError(doing, "it is not the name of a region", hint='write it as "eu-central-1"')
+        doing = "read the bucket's region"
+        raise ConfigurationError(
+            doing, "the value is not a valid region name", hint='use a name such as "eu-central-1"'
+        )
     found = [each for each in _partitions() if re.match(each.region_regex, region)]
     return (found or [each for each in _partitions() if each.id == "aws"])[0].outputs.dns_suffix
 

@@ -27,7 +27,7 @@ _NOTHING = (
 _UNKNOWN = (405, 501)
 #: Further status codes of such stores, if the error code is unknown.
 _NO_ANSWER = {400: StorageError, 404: StorageRegionError}
-_VERB = "look at"
+_VERB = "inspect"
 _AGED = ("Expiration", "Transition")
 _ABANDONED = "AbortIncompleteMultipartUpload"
 

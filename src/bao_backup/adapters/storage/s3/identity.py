@@ -25,8 +25,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
 
 REMEDY = (
-    "give accessKeyId and secretAccessKey (or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), roleArn with a"
-    " token file, or an identity to the pod or machine"
+    "set accessKeyId and secretAccessKey (or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), set roleArn "
+    "with a token file, or give the pod or machine an IAM role"
 )
 VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 #: How the usual settings of a profile begin that say nothing about a login.
@@ -43,7 +43,7 @@ class Keys(NamedTuple):
     @property
     def in_words(self) -> str:
         """For people. Only the end of the key, because others may read the logs."""
-        return f"the access key that ends with {self.key[-4:]}"
+        return f"the access key ending in {self.key[-4:]}"
 
 
 class IssuedKeys(NamedTuple):
@@ -69,7 +69,7 @@ class WebIdentity(NamedTuple):
     @property
     def in_words(self) -> str:
         """For people."""
-        return f"the role {self.role} by web identity"
+        return f"the role {self.role} via web identity"
 
 
 class ContainerIdentity(NamedTuple):
@@ -138,8 +138,8 @@ def choose_identity(
     if keys and target.role_arn:
         raise ConfigurationError(
             doing,
-            "both static keys and a role are given",
-            hint="keep one of them: credentialsSecretRef (or AWS_ACCESS_KEY_ID) or roleArn",
+            "both static keys and a role are configured",
+            hint="keep only one of them: credentialsSecretRef (or AWS_ACCESS_KEY_ID) or roleArn",
         )
     return (
         keys
@@ -157,7 +157,7 @@ def is_store(identity: Identity) -> bool:
 def _keys(credentials: Mapping[str, str], doing: str) -> Keys | None:
     key, secret = credentials.get("accessKeyId"), credentials.get("secretAccessKey")
     if bool(key) != bool(secret):
-        raise ConfigurationError(doing, "only one of accessKeyId and secretAccessKey is given")
+        raise ConfigurationError(doing, "only one of accessKeyId and secretAccessKey is set")
     return Keys(key, secret, credentials.get("sessionToken")) if key and secret else None
 
 
@@ -176,7 +176,7 @@ def _web_identity(
     if not token_file:
         raise ConfigurationError(
             doing,
-            "the role has no token file",
+            "a role is configured without a token file",
             hint="set AWS_WEB_IDENTITY_TOKEN_FILE, or remove roleArn and AWS_ROLE_ARN",
         )
     session = environment.get("AWS_ROLE_SESSION_NAME", "").strip() or "bao-backup"
@@ -235,7 +235,8 @@ def _ambient(environment: Mapping[str, str], doing: str) -> ContainerIdentity | 
     if not url:
         raise ConfigurationError(
             doing,
-            "no credentials were found, and AWS_EC2_METADATA_DISABLED disables the machine's identity",
+            "no credentials were found, and AWS_EC2_METADATA_DISABLED turns off the instance metadata "
+            "service",
             hint=REMEDY,
         )
     return InstanceIdentity(url)

@@ -27,10 +27,10 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.storage.objects import Stored
 
 _HINT = (
-    "objectLock needs a bucket that was made with object lock, and the right s3:PutObjectRetention; "
-    "without objectLock the bucket's own default retention counts"
+    "objectLock requires a bucket created with object lock, and the s3:PutObjectRetention permission; "
+    "without objectLock, the bucket's default retention applies"
 )
-_NEEDS = "; retention needs the right s3:GetObjectRetention"
+_NEEDS = "; retention requires the s3:GetObjectRetention permission"
 #: The answers about an object that has no lock or is missing, and about a bucket without locks.
 _NO_LOCK = re.compile(r"NoSuchObjectLockConfiguration|NoSuchKey")
 _NO_LOCKS = re.compile(r"ObjectLockConfigurationNotFound|missing Object ?Lock")
@@ -46,7 +46,7 @@ def expects_locks(target: Target) -> bool:
 def refuse_locked(doing: str, until: datetime | None) -> None:
     """Raise ObjectLockedError if the lock has not ended."""
     if until is not None and until > datetime.now(UTC):
-        error = ObjectLockedError(doing, f"it is locked until {until:%Y-%m-%d %H:%M:%S} UTC")
+        error = ObjectLockedError(doing, f"the object is locked until {until:%Y-%m-%d %H:%M:%S} UTC")
         error.until = until
         raise error
 
@@ -122,14 +122,20 @@ class Locks:
         try:
             until = _end_of(self._read(key, {"retention": ""}))
         except ValueError as error:
-            raise StorageError(doing, "its lock is unknown, so it is kept: the end is no date") from error
+            raise StorageError(
+                doing,
+                "the object is kept because its lock status is unknown: the retain-until date is invalid",
+            ) from error
         except StorageError as error:
             if not self.expected and not _may_pass(error):
                 return  # nothing is known, and nothing may be read: `check` warns
             denied = isinstance(error, StorageDeniedError)
             if not (denied and self._target.object_lock):  # the receipt has the end of the target's own lock
-                why = f"its lock is unknown, so it is kept: {error.why}{_NEEDS if denied else ''}"
-                hint = "bao-backup policy store prints all permissions" if denied else error.hint
+                why = (
+                    "the object is kept because its lock status is unknown: "
+                    f"{error.why}{_NEEDS if denied else ''}"
+                )
+                hint = "run bao-backup policy store to see all required permissions" if denied else error.hint
                 raise type(error)(doing, why, hint=hint, details=error.details) from error
             until = None
         refuse_locked(doing, until)
@@ -141,7 +147,7 @@ class Locks:
                 return
             raise
         if hold is not None and hold.findtext("Status") == "ON":
-            raise ObjectLockedError(doing, "it is under a legal hold")
+            raise ObjectLockedError(doing, "the object is under a legal hold")
 
     def may_lock(self, key: str) -> bool:
         """Whether it is worth reading an object's lock. Asks the bucket once. Raises StorageError."""
@@ -157,7 +163,7 @@ class Locks:
         except StorageDeniedError:
             return  # the objects may tell
         except StorageError as error:
-            if error.doing != self._requests.named("look at", ""):
+            if error.doing != self._requests.named("inspect", ""):
                 raise  # the login failed before the request
             if _may_pass(error):
                 doing = self._requests.named("delete", key)
@@ -180,13 +186,13 @@ class Locks:
 
         def attempt() -> ET.Element:
             timeout = self._target.request_timeout_seconds
-            answer = self._requests.send("look at", "GET", key, query, timeout=timeout)
+            answer = self._requests.send("inspect", "GET", key, query, timeout=timeout)
             if answer.status >= 300 and _NO_LOCKS.search(answer.text):
                 self._lockable = False
                 return ET.Element("Nothing")
             if answer.status in _UNSUPPORTED or (answer.status >= 300 and _NO_LOCK.search(answer.text)):
                 return ET.Element("Nothing")
-            return self._requests.parsed(answer, "look at", key)
+            return self._requests.parsed(answer, "inspect", key)
 
         try:
             found = call_with_retries(attempt, self._target)

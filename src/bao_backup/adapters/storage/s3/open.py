@@ -255,7 +255,7 @@ def _check(target: Target, doing: str) -> None:
         split_endpoint(target.endpoint)
     service = target.s3.sts_endpoint if target.s3 else ""
     if service and split_endpoint(service, STS_ENDPOINT).scheme != "https":
-        raise ConfigurationError(doing, "the token service's URL must be https")
+        raise ConfigurationError(doing, "the token service URL must use https")
 
 
 def _config(target: Target, region: str, url: str, *, in_host: bool) -> S3Config:
@@ -287,14 +287,14 @@ def _confirm_encryption(requests: S3Requests, target: Target, wanted: str, store
     """
 
     def ask() -> str:
-        answer = requests.send("look at", "HEAD", stored.key, {}, timeout=target.request_timeout_seconds)
-        requests.parsed(answer, "look at", stored.key)
+        answer = requests.send("inspect", "HEAD", stored.key, {}, timeout=target.request_timeout_seconds)
+        requests.parsed(answer, "inspect", stored.key)
         return answer.headers.get("x-amz-server-side-encryption", "")
 
     found = call_with_retries(ask, target)
     if found != wanted:
-        why = f"{wanted} encryption was requested, and the store reports {found or 'nothing of any'}"
-        hint = "use a store that encrypts, or leave out spec.backup.target.s3.sse"
+        why = f"{wanted} encryption was requested, but the store reports {found or 'no encryption'}"
+        hint = "use a store that supports encryption, or remove spec.backup.target.s3.sse"
         raise StorageError(requests.named("upload", stored.key), why, hint=hint)
 
 

@@ -68,14 +68,14 @@ def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) ->
         frozen = found.get_frozen_credentials() if found is not None else None
     except ClientError as error:
         code = str(error.response.get("Error", {}).get("Code", ""))
-        hint = "check that your profile may assume the role, and that its login is valid"
-        raise StorageLoginError(doing, f"AWS answers {code}", hint=hint) from None
+        hint = "check that your profile is allowed to assume the role, and that its login is valid"
+        raise StorageLoginError(doing, f"AWS returned {code}", hint=hint) from None
     except MissingDependencyException:
-        why = "a profile of aws login needs the library botocore[crt], which is not installed"
+        why = "profiles from aws login require botocore[crt], which is not installed"
         hint = "run pip install 'botocore[crt]' or use aws configure export-credentials"
         raise StorageLoginError(doing, why, hint=hint) from None
     except (BotoCoreError, OSError, ValueError) as error:  # the last two: of a `credential_process`
-        why = f"the profile gives no keys ({type(error).__name__})"
+        why = f"the profile returned no credentials ({type(error).__name__})"
         hint = "log in again: aws login, aws sso login, or aws configure"
         raise StorageLoginError(doing, why, hint=hint) from None
     if frozen is None:
@@ -91,6 +91,9 @@ def _reading(doing: str) -> Iterator[Session]:
         session.get_scoped_config()
         yield session
     except (BotoCoreError, AttributeError) as error:  # the second: a value where a section belongs
-        why = f"the AWS profile cannot be read ({type(error).__name__})"
-        hint = "correct AWS_PROFILE or ~/.aws/config; aws configure list-profiles shows the names"
+        why = f"the AWS profile is unreadable ({type(error).__name__})"
+        hint = (
+            "correct AWS_PROFILE or ~/.aws/config; run aws configure list-profiles to see the available "
+            "profiles"
+        )
         raise StorageLoginError(doing, why, hint=hint) from None

@@ -70,11 +70,11 @@ def region_of_profile(target: Target, credentials: Mapping[str, str], doing: str
 
 def authorities_of(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
     """The private CAs in PEM: caCert beside the credentials, and those in AWS_CA_BUNDLE."""
-    found = checked_authorities(credentials.get("caCert", ""), "read caCert beside the storage credentials")
+    found = checked_authorities(credentials.get("caCert", ""), "read caCert from the storage credentials")
     file, systems = environment.get("AWS_CA_BUNDLE", "").strip(), ssl.get_default_verify_paths().cafile
     # The system's file is trusted anyway. Reading it twice would be slow.
     if not file or (systems and os.path.realpath(file) == os.path.realpath(systems)):
         return found
-    doing = f"read ca_bundle or AWS_CA_BUNDLE, {file}"
+    doing = f"read the CA bundle {file} (ca_bundle or AWS_CA_BUNDLE)"
     bundle = checked_authorities(read_text(file, doing, limit=LIST) or " ", doing)
     return "\n".join(part for part in (found, bundle) if part)

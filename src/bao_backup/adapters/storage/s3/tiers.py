@@ -62,7 +62,7 @@ class S3Tiers:
 
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Change the tag that a rule may be limited to."""
-        tags = self._ask("look at", "GET", key, {"tagging": ""})
+        tags = self._ask("inspect", "GET", key, {"tagging": ""})
         if not retag(tags, until):
             return False
         tags.set("xmlns", NAMESPACE)
@@ -122,9 +122,9 @@ class S3Tiers:
     def _head(self, key: str) -> Mapping[str, str]:
         def attempt() -> Mapping[str, str]:
             answer = self._requests.send(
-                "look at", "HEAD", key, {}, timeout=self._target.request_timeout_seconds
+                "inspect", "HEAD", key, {}, timeout=self._target.request_timeout_seconds
             )
-            self._requests.parsed(answer, "look at", key)
+            self._requests.parsed(answer, "inspect", key)
             return answer.headers
 
         return call_with_retries(attempt, self._target)

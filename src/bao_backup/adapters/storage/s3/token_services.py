@@ -58,7 +58,7 @@ _INSTANCE_CODE = re.compile(r'"Code"\s*:\s*"(?!Success")([A-Za-z.]{1,64})"')
 _REGION = re.compile(r"[a-z0-9-]{1,32}")
 #: The agent of EKS quotes the error of its service like this.
 _EXCEPTION = re.compile(r"\b([A-Z][A-Za-z]{1,60}Exception)\b")
-_INSTANCE_REMEDY = f"{REMEDY}; in a container the instance's metadata hop limit has to be 2"
+_INSTANCE_REMEDY = f"{REMEDY}; in a container, the instance's metadata hop limit must be 2"
 #: What AWS's variables must not change. `CredentialCache` retries, and compatible stores have other limits
 #: for names than Amazon.
 _CLIENT = Config(
@@ -126,7 +126,7 @@ def _by_profile(identity: Profile, asking: RequestContext) -> IssuedKeys:
 def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys:
     """Exchange the token in the file for keys of the role."""
     token = read_token(identity.token_file, asking)
-    transport = Transport(asking, f"{asking.doing} as {identity.role} with {identity.service.url}")
+    transport = Transport(asking, f"{asking.doing} as {identity.role} via {identity.service.url}")
 
     def assume() -> IssuedKeys:
         with _SESSION_LOCK:
@@ -150,7 +150,7 @@ def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys
 def by_container(identity: ContainerIdentity, asking: RequestContext) -> IssuedKeys:
     """The keys of this container (Amazon ECS, EKS Pod Identity)."""
     token = read_token(identity.token_file, asking) if identity.token_file else identity.token
-    doing = f"{asking.doing} with the container's keys of {identity.url.partition('?')[0]}"
+    doing = f"{asking.doing} with the container credentials from {identity.url.partition('?')[0]}"
     transport = Transport(asking, doing, nearby=True)
 
     def ask_agent() -> IssuedKeys:
@@ -168,19 +168,22 @@ def by_container(identity: ContainerIdentity, asking: RequestContext) -> IssuedK
     try:
         return transport.run(ask_agent, refusal, "keys")
     except StorageUnreachableError as error:
-        hint = "check that the agent runs (eks-pod-identity-agent, or that of ECS), and can be reached"
+        hint = (
+            "check that the credential agent (eks-pod-identity-agent or the ECS agent) is running and "
+            "reachable"
+        )
         raise StorageUnreachableError(doing, error.why, hint=hint, details=error.details) from error
 
 
 def by_instance(identity: InstanceIdentity, asking: RequestContext) -> IssuedKeys:
     """The keys of this machine's role. Raises StorageLoginError if there is no such service or no role."""
-    doing = f"{asking.doing} with the machine's keys of {identity.url}"
+    doing = f"{asking.doing} with the instance credentials from {identity.url}"
     transport = Transport(asking, doing, nearby=True, pauses=INSTANCE_PAUSES)
 
     def ask_machine() -> IssuedKeys:
         given = _metadata(InstanceMetadataFetcher, identity.url, transport).retrieve_iam_role_credentials()
         if not given and transport.answer and (code := _INSTANCE_CODE.search(transport.answer.text)):
-            why = f"the machine's role provides no keys ({code[1]})"
+            why = f"the machine's role returned no credentials ({code[1]})"
             raise StorageLoginError(doing, why, hint="check the role's trust policy")
         return _issued(given, "access_key", "secret_key", "token", "expiry_time")
 
@@ -189,13 +192,13 @@ def by_instance(identity: InstanceIdentity, asking: RequestContext) -> IssuedKey
 
 def instance_region(url: str, asking: RequestContext) -> str:
     """The region of this machine, from its metadata service. Raises StorageError."""
-    doing = f"{asking.doing} in the machine's region of {url}"
+    doing = f"{asking.doing} in the instance's region from {url}"
     transport = Transport(asking, doing, nearby=True, pauses=INSTANCE_PAUSES)
     fetcher = _metadata(InstanceMetadataRegionFetcher, url, transport)
     refusal = partial(_machine_refused, doing)
     region = of_machine(transport, fetcher.retrieve_region, refusal, "region", _INSTANCE_REMEDY)
     if not isinstance(region, str) or not _REGION.fullmatch(region):
-        raise StorageLoginError(doing, "the answer is not a region", hint="set AWS_REGION")
+        raise StorageLoginError(doing, "the response is not a region name", hint="set AWS_REGION")
     return region
 
 
@@ -223,7 +226,7 @@ def _metadata(kind: Any, url: str, transport: Transport) -> Any:
 def _machine_refused(doing: str, answer: HttpAnswer) -> StorageError:
     if answer.status == 429 or answer.status >= 500:
         return StorageUnavailableError(doing, f"the credential service is unavailable ({answer.status})")
-    why = "no role is attached to the machine" if answer.status == 404 else "it refused"
+    why = "no role is attached to the machine" if answer.status == 404 else "access was refused"
     return none_found(doing, f"{why} ({answer.status})", _INSTANCE_REMEDY)
 
 

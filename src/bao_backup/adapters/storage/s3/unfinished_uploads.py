@@ -119,9 +119,9 @@ class UnfinishedUploads:
                 return
             place = tuple(page.findtext(name, "") for name in markers.values())
             if place in seen or not any(place):
-                why = "the store's list of unfinished uploads does not advance"
-                hint = "let a rule of the bucket remove unfinished uploads"
-                raise StorageError(self._requests.named("sweep", key), why, hint=hint)
+                why = "the store keeps returning the same page of unfinished uploads"
+                hint = "add a lifecycle rule that removes unfinished uploads from the bucket"
+                raise StorageError(self._requests.named("clean up", key), why, hint=hint)
             seen.add(place)
 
     def _request(self, method: str, key: str, query: Mapping[str, str]) -> ET.Element | None:
@@ -131,10 +131,10 @@ class UnfinishedUploads:
         """
 
         def attempt() -> ET.Element | None:
-            answer = self._requests.send("sweep", method, key, query, timeout=TIMEOUT)
+            answer = self._requests.send("clean up", method, key, query, timeout=TIMEOUT)
             if answer.status == 404 and (key or "<Code>NoSuchUpload</Code>" in answer.text):
                 return None
-            return self._requests.parsed(answer, "sweep", key)
+            return self._requests.parsed(answer, "clean up", key)
 
         return call_with_retries(attempt, self._target)
 

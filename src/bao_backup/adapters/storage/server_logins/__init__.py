@@ -14,7 +14,7 @@ from bao_backup.core.errors.server import LoginError
 from bao_backup.core.errors.storage import StorageError, StorageLoginError
 
 _UNREACHABLE = (
-    "check that this machine or pod has an identity of the cloud, and may reach the cloud's services"
+    "check that this machine or pod has a cloud identity, and can reach the cloud provider's services"
 )
 
 
@@ -23,7 +23,7 @@ def prove_identity(auth: Auth) -> Mapping[str, str]:
 
     Raises LoginError if there is no identity, and ConfigurationError for wrong settings of the environment.
     """
-    doing = f"log in to the server by {auth.method}"
+    doing = f"log in to the server with {auth.method} auth"
     # Each cloud is loaded only when its method is used.
     prove: Callable[[Auth, str], Mapping[str, str]] = import_module(
         f"{__name__}.{auth.method}"

@@ -61,7 +61,9 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
 def _names(url: str, asking: RequestContext) -> Mapping[str, str]:
     """The names of this machine. A role that is bound to a group or subscription needs them."""
     parts = urlsplit(url)
-    transport = Transport(asking, f"{asking.doing} with the machine's names", nearby=True, pauses=(1.0,))
+    transport = Transport(
+        asking, f"{asking.doing} with the VM's instance metadata", nearby=True, pauses=(1.0,)
+    )
     try:
         answer = transport.send("GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE}", {"Metadata": "true"})
         found = msgspec.json.decode(answer.body, type=_Instance)

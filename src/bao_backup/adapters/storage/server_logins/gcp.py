@@ -24,7 +24,8 @@ from bao_backup.net.tls import trusting
 #: The lifetime of a token that a key signs, in seconds: what a role accepts by default.
 _LIFE = 900
 _REMEDY = (
-    "run it on Google Cloud with a service account, or name the key of one in GOOGLE_APPLICATION_CREDENTIALS"
+    "run on Google Cloud with a service account, or set GOOGLE_APPLICATION_CREDENTIALS to a service "
+    "account key"
 )
 
 
@@ -43,7 +44,7 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
             asking = RequestContext(doing, trusting, Translator(doing))
             return {"jwt": ask_machine(identity, asking, partial(_of_machine, auth.role), _REMEDY)}
         case _:
-            why = f"{identity.in_words} has no token for a server"
+            why = f"{identity.in_words} cannot provide a token for a server login"
             raise StorageLoginError(doing, why, hint=_REMEDY)
 
 

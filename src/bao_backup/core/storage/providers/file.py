@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bao_backup.core.storage.providers.facts import ProviderFacts
 
-_NONE = "a folder has no such option"
+_NONE = "folders do not support this option"
 
 FOLDER = ProviderFacts(
     scheme="file",
@@ -17,7 +17,7 @@ FOLDER = ProviderFacts(
         "tags": _NONE,
         "metadata": _NONE,
         "objectLock": "files cannot be locked; use snapshots of the volume",
-        "proxy": "nothing is sent",
+        "proxy": "folders are not accessed over the network",
     },
     remote=False,
 )

@@ -13,7 +13,7 @@ GCS = ProviderFacts(
         "allowInsecure": "allowInsecure",
     },
     own_fields=("gcs",),
-    lacks={"tags": "Google's objects have no tags; use metadata"},
+    lacks={"tags": "Google Cloud Storage has no object tags; use metadata"},
     credentials={"credentials.json": ("credentials.json",)},
     variables=("GOOGLE_*", "GCE_METADATA_HOST"),
     # The metadata server of Compute Engine, and that of GKE's nodes.
