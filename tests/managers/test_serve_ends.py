@@ -130,7 +130,7 @@ def test_where_modules_come_from(site: Site, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "words"),
     [
-        (["--config", "/nowhere"], "there is no such file or folder"),
+        (["--config", "/nowhere"], "no such file or folder"),
         (["--state", "/dev/null/state"], "not a directory"),
         (["--listen", "nowhere"], "expected HOST:PORT"),
         (["--listen", "192.0.2.1:9180"], "cannot assign requested address"),

@@ -65,7 +65,7 @@ def test_a_file_that_is_there_stays(command: Command, world: World, place: Path)
     file.write_text("mine")
     answer = command("download", "latest", str(file))
     assert (answer.code, file.read_text()) == (1, "mine")
-    assert "it exists already; name another, or use --overwrite" in answer.complaint
+    assert "the file already exists; choose another name, or use --overwrite" in answer.complaint
     flip(world.target / key, -20)
     assert command("download", "latest", str(file), "--overwrite").code == 6
     assert file.read_text() == "mine"
@@ -87,7 +87,11 @@ def test_a_link_that_leads_nowhere_is_a_file_that_is_there(
 
 @pytest.mark.parametrize(
     ("file", "why"),
-    [("nowhere/a.snap", "there is no such folder"), (".", "it is a folder"), ("-", "standard output")],
+    [
+        ("nowhere/a.snap", "the parent folder does not exist"),
+        (".", "the path is a folder"),
+        ("-", "standard output"),
+    ],
 )
 def test_no_place_for_a_file(command: Command, world: World, file: str, why: str) -> None:
     """The error comes before anything is read."""
@@ -103,7 +107,7 @@ def test_a_name_that_is_too_long(command: Command, world: World, place: Path) ->
     world.add(0)
     answer = command("download", "latest", str(place / ("a" * 300)))
     assert answer.code == 1
-    assert "file name too long; name a file where there is room" in answer.complaint
+    assert "file name too long; choose a writable location" in answer.complaint
     assert files_of(place) == set()
 
 

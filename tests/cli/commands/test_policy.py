@@ -53,7 +53,7 @@ def test_a_document_need_not_say_where_the_servers_are(command: Command, world: 
     write(world, {"backup": {"schedule": "@daily", "target": S3}})
     answer = command("policy")
     assert answer.code == 0
-    assert "The document names no login" in answer.out
+    assert "The document configures no login" in answer.out
 
 
 def test_the_environment_of_a_job(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +111,7 @@ def test_a_cluster_without_backups_is_told(command: Command, world: World) -> No
     write(world, {})
     answer = command("policy")
     assert (answer.code, answer.out) == (1, "")
-    assert "spec.backup: expected it" in answer.complaint
+    assert "spec.backup: expected this field" in answer.complaint
 
 
 @pytest.mark.parametrize(

@@ -76,11 +76,14 @@ def test_there_and_back(site, tmp_path) -> None:
         code, found = check(site)
         assert code == 0
         assert "crd Passed openbaoclusters.openbao.org has all fields" in found
-        assert "crd Passed openbaoclusters.kubebao.org is the OpenBao operator's" in found
+        assert "crd Passed openbaoclusters.kubebao.org comes from the OpenBao operator" in found
         assert "it drops spec.connection, spec.backup.suspend" in found
-        assert "encryption is dropped, too" in found
-        assert f"policy Passed reads-secrets-{own} sees openbaoclusters, and asks for permissions" in found
-        assert f"operator Warning the OpenBao operator runs: {own}/{CONTROLLER}" in found
+        assert "encryption setting is also dropped" in found
+        assert (
+            f"policy Passed reads-secrets-{own} applies to openbaoclusters, and checks the permissions"
+            in found
+        )
+        assert f"operator Warning the OpenBao operator is running: {own}/{CONTROLLER}" in found
         valid = f"cluster Passed {own}/openbao in kubebao.org is valid; no manager has seen it yet"
         assert valid in found
         assert valid in check(site, everywhere=True)[1]

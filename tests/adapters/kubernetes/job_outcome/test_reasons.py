@@ -135,7 +135,7 @@ def test_what_a_containers_configuration_says(text: str, reason: str, words: str
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        (ACCOUNT, "ServiceAccountNotFound", 'no ServiceAccount "b"; create the ServiceAccount'),
+        (ACCOUNT, "ServiceAccountNotFound", 'ServiceAccount "b" does not exist; create the ServiceAccount'),
         (QUOTA, "PodRefused", "exceeded quota: few"),
         (SECURITY, "PodRefused", SECURITY),
     ],

@@ -129,7 +129,7 @@ S3 = (
     *_all(
         "s3",
         "StorageKeyUnusable",
-        "allow kms:GenerateDataKey on the key",
+        "grant kms:GenerateDataKey on the key",
         f"403 AccessDenied: {_REFUSED_KMS}",
     ),
     *_all(

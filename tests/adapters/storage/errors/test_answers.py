@@ -270,7 +270,7 @@ TOLD = [
         "s3",
         s3(400, "ExpiredToken", "The provided token has expired."),
         "StorageLoginExpired",
-        ("have expired", "fresh"),
+        ("have expired", "provide new credentials"),
     ),
     Told(
         "gs",
@@ -536,7 +536,7 @@ TOLD = [
         "s3",
         s3(403, "AccessDenied", "User: x is not authorized to perform: kms:GenerateDataKey on resource: y"),
         "StorageKeyUnusable",
-        ("allow kms:GenerateDataKey on the key",),
+        ("grant kms:GenerateDataKey on the key",),
     ),
     Told(
         "gs",

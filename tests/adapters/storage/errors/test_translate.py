@@ -60,7 +60,7 @@ def said(text: str) -> BaoBackupError:
         (416, "ObjectChanged", "try again"),
         (429, "StorageThrottled", "is throttling requests"),
         (500, "StorageUnavailable", "try again later"),
-        (501, "StorageFailed", "docs/reference/stores.md"),
+        (501, "StorageFailed", "check that the store supports the options"),
         (502, "StorageUnavailable", "try again later"),
         (503, "StorageUnavailable", "try again later"),
         (504, "StorageUnavailable", "try again later"),

@@ -324,7 +324,7 @@ def test_an_unusable_bundle(bucket: Bucket, tmp_path: Path, variables: Set, cont
     if content is not None:
         file.write_text(content)
     variables({"AWS_CA_BUNDLE": str(file)})
-    with pytest.raises(ConfigurationError, match=r"AWS_CA_BUNDLE, .*/bundle\.pem"):
+    with pytest.raises(ConfigurationError, match=r"/bundle\.pem \(ca_bundle or AWS_CA_BUNDLE\)"):
         opened(bucket, {"accessKeyId": "AKIA", "secretAccessKey": "hush"})
 
 
