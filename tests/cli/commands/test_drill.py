@@ -39,7 +39,7 @@ def temporary(tmp_path, monkeypatch):
             1,
             "DrillServerMissing: cannot find a server for the drill: the backup is from OpenBao 2.0.0",
         ),
-        ("none", 1, "DrillServerMissing: cannot ask "),
+        ("none", 1, "DrillServerMissing: cannot get the version of "),
         ("2.7.2", 1, "the file is a wrapper, and the binary that it starts was not found"),
     ],
 )

@@ -17,8 +17,8 @@ RIGHT = "apiVersion: openbao.org/v1alpha1\nkind: OpenBaoCluster\n"
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        (b"a: [1\nb: {", "it is not YAML: did not find expected ',' or ']' (line 2, column 2)"),
-        (b"hello", "a document in it is not a mapping of names to values"),
+        (b"a: [1\nb: {", "invalid YAML: did not find expected ',' or ']' (line 2, column 2)"),
+        (b"hello", "a document in the file is not a mapping of keys to values"),
         (b"\xff\xfe\x00", "it is not UTF-8 text"),
         (b"", "it contains no documents"),
         (b"kind: Secret\n---\nkind: ConfigMap\n", "its documents have the kind ConfigMap, Secret"),
@@ -62,7 +62,7 @@ def test_a_configuration_that_is_not_there(command: Command, place: str) -> None
     """The path as it was given."""
     answer = command("list", config=Path(place))
     assert (answer.code, answer.out) == (1, "")
-    assert f"read {place}: there is no such file or folder" in answer.complaint
+    assert f"read {place}: no such file or folder" in answer.complaint
 
 
 def test_a_folder_without_documents(command: Command, tmp_path: Path) -> None:

@@ -51,8 +51,8 @@ def test_the_same_result_as_a_clean_file(policy):
     [
         ('"*/5 * * * *"', "*/5 * * * *", 'quote a value that begins with * or @, as in schedule: "*/5'),
         ('"*/5 * * * *"', "@daily", "quote a value"),
-        ("    target", "\u00a0\u00a0\u00a0\u00a0target", "line 11 has a no-break space"),
-        ("kind: ", "kind:\u00a0", "line 2 has a no-break space"),
+        ("    target", "\u00a0\u00a0\u00a0\u00a0target", "line 11 contains a no-break space"),
+        ("kind: ", "kind:\u00a0", "line 2 contains a no-break space"),
         ("maxCount: ", "maxCount:\u00a0", "a no-break space"),
         ("*/5 *", "*/5\u00a0*", "a no-break space"),
         ("  name", "\tname", "indent line 4 with spaces"),
@@ -82,7 +82,7 @@ def test_an_error_names_the_cause(policy, old, new, part):
             CLEAN + "  pause: true\n",
             'c.yaml:14: spec.pause: unknown field, ignored. Did you mean "spec.paused"?',
         ),
-        (CLEAN + "\u00a0\u00a0paused: true\n", "its name has a no-break space"),
+        (CLEAN + "\u00a0\u00a0paused: true\n", "its name contains a no-break space"),
         (
             CLEAN + "  upgrade: {preUpgradeSnapshot: true}\n",
             "c.yaml:14: spec.upgrade.preUpgradeSnapshot: this field has no effect here",

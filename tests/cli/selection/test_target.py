@@ -308,7 +308,7 @@ def test_ten_thousand_backups_are_one_listing(
             "ObjectNotFound",
             "find the cluster n/c in s3://b/p: the cluster has no backups",
         ),
-        ([], "StorageDenied", "name the cluster with --cluster, so that only its folder is listed; or allow"),
+        ([], "StorageDenied", "name the cluster with --cluster, so that only its folder is listed; or grant"),
     ],
 )
 def test_rights_that_end_at_the_clusters_folder(

@@ -172,7 +172,7 @@ def test_apprise_is_asked_before_a_url_is_a_webhook(url, kind):
 )
 def test_a_summary_that_cannot_be_sent_is_refused(url):
     """It would page somebody, or count as a sign of life."""
-    with pytest.raises(ConfigurationError, match="summaries"):
+    with pytest.raises(ConfigurationError, match=r"#summary=|do not support summaries"):
         open_notifier(Receiver("ops", url))
 
 

@@ -36,7 +36,7 @@ _OPTIONS = {field: option for option, field in FIELDS.items()}
 _FOR_DOCUMENTS = {
     r"\w+: (?:true|false) \((--[a-z-]+)\)": r"\1",
     r" \(spec\.activeDeadlineSeconds of an OpenBaoRestore\)": "",
-    r"--identity FILE; to a manager's drill or restore, with identitySecretRef": "--identity-secret",
+    r"--identity FILE, or with identitySecretRef for a manager's drill or restore": "--identity-secret",
     r"spec\.backup\.auth\b": "the OpenBaoRestore's login, or else the cluster's spec.restore.jwtAuthRole",
     r"allow it with --follow-leader, or ": "",
     r"with --(?:to|encrypt-to) or ": "",

@@ -69,12 +69,12 @@ NO_SECRET = pod(waiting(CONFIG, 'secret "a" not found'), conditions=(READY,))
             [FAILED_MOUNT],
             5,
             "SecretNotFound",
-            'the Secret "prod-s3" does not exist',
+            'there is no Secret "prod-s3"',
         ),
         (active_job(), [CREATING], [NO_KEY], 5, "SecretKeyNotFound", '"prod-ca" has no key "ca.crt"'),
         (active_job(), [CREATING], [FAILED_MOUNT, SUMMED_UP], 5, "SecretNotFound", '"prod-s3"'),
         (active_job(), [CREATING], [SUMMED_UP], 124, "VolumeNotMounted", "unmounted volumes=[credentials]"),
-        (active_job(), [NO_SECRET], [], 4, "SecretNotFound", 'the Secret "a" does not exist'),
+        (active_job(), [NO_SECRET], [], 4, "SecretNotFound", 'there is no Secret "a"'),
         (
             active_job(),
             [pod(waiting(CONFIG, NO_KEY_OF_VARIABLE))],
@@ -130,7 +130,7 @@ NO_SECRET = pod(waiting(CONFIG, 'secret "a" not found'), conditions=(READY,))
         ),
         (active_job(), [pod(waiting("InvalidImageName", "parse"))], [], 1, "ImageNotFound", "parse"),
         (active_job(), [pod(waiting("ErrImageNeverPull", "Never"))], [], 1, "ImageNotFound", "Never"),
-        (job(), [], [NO_ACCOUNT], 5, "ServiceAccountNotFound", 'the ServiceAccount "a" does not exist'),
+        (job(), [], [NO_ACCOUNT], 5, "ServiceAccountNotFound", 'there is no ServiceAccount "a"'),
         (job(), [], [SECURITY], 5, "PodRefused", 'violates PodSecurity "restricted'),
     ],
 )

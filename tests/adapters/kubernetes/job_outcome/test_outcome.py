@@ -171,7 +171,7 @@ OVER = failed_job("DeadlineExceeded")
         (OVER, [], [event("Failed", f'Failed to pull image "a": {PULL}')], "ImageNotFound", "not found"),
         (OVER, [], [event("Failed", "Error: ErrImagePull")], "DeadlineExceeded", "4h"),
         (OVER, [], [NO_SECRET, event("Started", "")], "DeadlineExceeded", "4h"),
-        (OVER, [UNKNOWN], [NO_SECRET], "SecretNotFound", 'Secret "a" does not exist'),
+        (OVER, [UNKNOWN], [NO_SECRET], "SecretNotFound", 'no Secret "a"'),
         (failed_job(), [KILLED], [event("FailedMount", MOUNT)], "NoResult", "exit code 137"),
         (failed_job(), [KILLED], [EVICTION], "NoResult", "exit code 137"),
         (failed_job(), [pod(terminated(137), phase="Failed", deleted=10)], [], "PodDeleted", "was deleted"),
@@ -182,7 +182,7 @@ OVER = failed_job("DeadlineExceeded")
             "PodDeleted",
             "no longer exists",
         ),
-        (OVER, [], [NO_SECRET], "SecretNotFound", 'Secret "a" does not exist'),
+        (OVER, [], [NO_SECRET], "SecretNotFound", 'no Secret "a"'),
     ],
 )
 def test_without_a_message_the_reason_is_worked_out(
@@ -208,12 +208,12 @@ def test_memory_without_a_limit_is_the_nodes() -> None:
 
 def test_what_the_job_was_ended_for_is_told() -> None:
     """The reason for ending a Job counts before everything except the executor's result."""
-    annotation = {ENDED_BECAUSE: ended_because("SecretNotFound", 'the Secret "a" does not exist; create it')}
+    annotation = {ENDED_BECAUSE: ended_because("SecretNotFound", 'there is no Secret "a"; create it')}
     ended = failed_job("DeadlineExceeded", annotations=annotation)
     told = result_of(ended, KILLED)
     assert (told.reason, told.message, told.exit_code) == (
         "SecretNotFound",
-        'the Secret "a" does not exist; create it',
+        'there is no Secret "a"; create it',
         1,
     )
     assert result_of(ended, pod(terminated(0, "Completed", message(result())))) == result()

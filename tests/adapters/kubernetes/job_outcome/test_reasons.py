@@ -97,7 +97,7 @@ SETUP = 'MountVolume.SetUp failed for volume "credentials" : '
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        (f'{SETUP}secret "s3" not found', "SecretNotFound", 'Secret "s3" does not exist'),
+        (f'{SETUP}secret "s3" not found', "SecretNotFound", 'no Secret "s3"'),
         (f'(combined from similar events): {SETUP}secrets "s3" not found', "SecretNotFound", '"s3"'),
         (
             f"{SETUP}references non-existent secret key: ca.crt",
@@ -120,7 +120,7 @@ def test_what_a_mount_says(text: str, reason: str, words: str) -> None:
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        ('secret "s3" not found', "SecretNotFound", 'Secret "s3" does not exist'),
+        ('secret "s3" not found', "SecretNotFound", 'no Secret "s3"'),
         ("couldn't find key token in Secret vault/s3", "SecretKeyNotFound", 'Secret "s3" has no key "token"'),
         ('configmap "a" not found', "ContainerRefused", 'configmap "a" not found'),
     ],
@@ -135,7 +135,7 @@ def test_what_a_containers_configuration_says(text: str, reason: str, words: str
 @pytest.mark.parametrize(
     ("text", "reason", "words"),
     [
-        (ACCOUNT, "ServiceAccountNotFound", 'ServiceAccount "b" does not exist; create the ServiceAccount'),
+        (ACCOUNT, "ServiceAccountNotFound", 'no ServiceAccount "b"; create the ServiceAccount'),
         (QUOTA, "PodRefused", "exceeded quota: few"),
         (SECURITY, "PodRefused", SECURITY),
     ],

@@ -341,7 +341,7 @@ def test_unreachable() -> None:
 @pytest.mark.parametrize("vendor", ["s3", "gs", "azure"])
 def test_credentials_go_over_plain_http_only_where_that_is_allowed(vendor: str) -> None:
     """A key's signature, a bearer or a SAS, and the backups that come back."""
-    with pytest.raises(ConfigurationError, match="over plain HTTP, anyone on the network") as caught:
+    with pytest.raises(ConfigurationError, match="plain HTTP lets anyone on the network path") as caught:
         open_vendor(vendor, "http://store.invalid:9000")
     assert "allowInsecure" in caught.value.hint
     open_vendor(vendor, "http://store.invalid:9000", allow_insecure=True)

@@ -109,7 +109,7 @@ def _missing(text: str, run: str) -> RunExplanation | None:
     if secret is not None:
         return RunExplanation(
             reason="SecretNotFound",
-            summary=f'cannot start {run}: the Secret "{secret["secret"]}" does not exist',
+            summary=f'cannot start {run}: there is no Secret "{secret["secret"]}"',
         )
     account = _NO_SERVICE_ACCOUNT.search(text)
     return _no_service_account(account["account"], run) if account is not None else None
@@ -125,7 +125,7 @@ def _no_key(key: str, secret: str, run: str) -> RunExplanation:
 def _no_service_account(name: str, run: str) -> RunExplanation:
     return RunExplanation(
         reason="ServiceAccountNotFound",
-        summary=f'cannot start {run}: the ServiceAccount "{name}" does not exist',
+        summary=f'cannot start {run}: there is no ServiceAccount "{name}"',
     )
 
 
