@@ -228,7 +228,7 @@ def test_a_restore_that_stalls(after: int, expected: type[Exception]) -> None:
     """It ends at its limit, or if interrupted; the result depends on the bytes that were sent."""
     fault = BaoFault(method="restore", after=after, stall=True)
     bao, leader = restoring(fault, stall_seconds=0.05)
-    with pytest.raises(expected, match=r"no byte for 0\.05 s"):
+    with pytest.raises(expected, match="no data for 0\\.05 s"):
         send(bao, leader)
     bao, leader = restoring(fault)
 
@@ -239,7 +239,7 @@ def test_a_restore_that_stalls(after: int, expected: type[Exception]) -> None:
 
     thread = threading.Thread(target=interrupt_when_it_stalls)
     thread.start()
-    with pytest.raises(expected, match="this side closed"):
+    with pytest.raises(expected, match="bao-backup closed"):
         send(bao, leader)
     thread.join()
 

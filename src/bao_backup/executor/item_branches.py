@@ -56,7 +56,7 @@ from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.ports.recovery import Destination
 from bao_backup.ports.temporary import TemporarySetting
 
-_GONE = "the backup's server lists it, and does not return it"
+_GONE = "the server that loaded the backup lists it, but does not return it"
 
 
 class Branch(NamedTuple):
@@ -170,21 +170,21 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
 
     if not name:
         if inner:
-            raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"write {engine}")
+            raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"use {engine}")
         return branch(chain(*(load_part(stored, part) for part in parts), _account(stored, kind)), parts)
     part, wanted = _select(parts, name, doing, recursive=selection.recursive)
     new_name = inner.removeprefix(part.prefix)
     if not inner.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
-        hint = f"write --into {engine}{part.prefix}{'NAME' if wanted else ''}"
-        raise ConfigurationError(doing, "--into names another kind of path", hint=hint)
+        hint = f"use --into {engine}{part.prefix}{'NAME' if wanted else ''}"
+        raise ConfigurationError(doing, "--into names a different kind of path", hint=hint)
     renamed = new_name and new_name != wanted
     if wanted == "default" and part.prefix in kind.defaults:
         wanted = (read_data(stored.record(kind.defaults[part.prefix]) or b"") or {}).get(wanted) or wanted
     found = load_part(stored, part, wanted)
     if (first := next(found, None)) is None:
-        hint = "bao-backup secrets history finds the backups that have it"
+        hint = "to find the backups that have it, run bao-backup secrets history"
         raise SecretNotInBackupError(
-            f"read {mount.full_path}{name}", "the backup has nothing there", hint=hint
+            f"read {mount.full_path}{name}", "the backup has nothing at this path", hint=hint
         )
     first = replace(first, name=inner if renamed else first.name, named=not selection.recursive)
     others = [
@@ -237,14 +237,16 @@ def _select(parts: Sequence[Part], name: str, doing: str, *, recursive: bool) ->
         is_folder = part.prefix.endswith("/")
         if is_folder and name in (part.prefix, part.prefix[:-1]):
             if not recursive:
-                raise ConfigurationError(doing, "it names a folder", hint="use --recursive")
+                raise ConfigurationError(doing, "the path is a folder", hint="use --recursive")
             return part, None
         if name == part.prefix or (is_folder and name.startswith(part.prefix)):
             if recursive:
-                raise ConfigurationError(doing, "it is no folder", hint="leave out --recursive")
+                raise ConfigurationError(doing, "the path is not a folder", hint="remove --recursive")
             return part, name.removeprefix(part.prefix)
     paths = ", ".join(part.prefix + "NAME" * part.prefix.endswith("/") for part in parts)
-    raise ConfigurationError(doing, "that path is not restorable", hint=f"restorable in this engine: {paths}")
+    raise ConfigurationError(
+        doing, "this path cannot be restored", hint=f"in this engine, you can restore: {paths}"
+    )
 
 
 def _account(stored: OpenEngine, kind: Kind) -> Iterator[Item]:
@@ -260,7 +262,7 @@ def _account(stored: OpenEngine, kind: Kind) -> Iterator[Item]:
             )
         elif consequence := kind.records[prefix]:
             stored.backup.warn(
-                f"warning: {stored.mount.full_path}{prefix}: {records} cannot come back: {consequence}"
+                f"warning: {stored.mount.full_path}{prefix}: {records} cannot be restored: {consequence}"
             )
 
 
@@ -270,7 +272,10 @@ def branch_of_roles(session: Session, stored: OpenEngine, selection: Selection) 
     role = select_role(mount, name, recursive=selection.recursive)
     main = folder_of(mount, name)
     if selection.into and main != ROLE_FOLDERS[kind]:
-        why, hint = f"--into does not take {main} alone", "leave it out, or restore the whole auth method"
+        why, hint = (
+            f"--into cannot be used for {main} alone",
+            "remove --into, or restore the whole auth method",
+        )
         raise ConfigurationError(f"restore {mount.full_path}{name}", why, hint=hint)
     place = place_of_roles(mount, role, selection.into, selection.namespace)
     absent = session.is_absent(place.path)
@@ -325,10 +330,10 @@ def branch_of_password_policies(session: Session, stored: OpenEngine, selection:
     )
     if selection.into:
         why = "engines refer to a password policy by its name"
-        raise ConfigurationError(doing, why, hint="leave out --into")
+        raise ConfigurationError(doing, why, hint="remove --into")
     _, name = _select([policies], path, doing, recursive=selection.recursive)
     if not (items := [*policies.load(stored, name)]):
-        raise SecretNotInBackupError(doing, "the backup has nothing there", hint="try an older backup")
+        raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint="try an older backup")
     return Branch(items, policies)
 
 
@@ -337,15 +342,15 @@ def branch_of_setting(session: Session, stored: OpenEngine, selection: Selection
     mount, into = stored.mount, selection.into
     doing = f"restore {mount.full_path}{CONFIG}"
     if selection.recursive:
-        raise ConfigurationError(doing, "it is no folder", hint="leave out --recursive")
+        raise ConfigurationError(doing, "the path is not a folder", hint="remove --recursive")
     if into and not into.endswith(f"/{CONFIG}"):
         raise ConfigurationError(
-            doing, "--into names another kind of path", hint=f"write auth/METHOD/{CONFIG}"
+            doing, "--into names a different kind of path", hint=f"use auth/METHOD/{CONFIG}"
         )
     place = place_of_roles(mount, "", into.removesuffix(CONFIG), selection.namespace)
     absent = session.is_absent(place.path)
     engine = mount.full_path if absent else find_method(session, place, kind_of(mount.type)).path
     setting = setting_of(session, mount, engine)
     if not (setting and (items := [*setting.load(stored, "")])):
-        raise SecretNotInBackupError(doing, "the backup has nothing there", hint="try an older backup")
+        raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint="try an older backup")
     return Branch([replace(item, named=True, stage=setting.stage) for item in items], setting)

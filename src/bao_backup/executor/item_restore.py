@@ -110,11 +110,13 @@ class ItemRestore:
 
     def __init__(self, request: ItemRequest, access: ServerAccess) -> None:
         if request.recursive and request.version:
-            why = "--version is for one secret, and --recursive restores the current versions"
-            raise ConfigurationError(f"restore {request.path}", why, hint="leave out one of them")
+            why = "--version applies to one secret, but --recursive restores the current versions"
+            raise ConfigurationError(f"restore {request.path}", why, hint="remove one of the two options")
         if request.enable and request.into:
-            why = "--enable restores at the backup's own paths"
-            raise ConfigurationError(f"restore {request.path}", why, hint="enable what --into names yourself")
+            why = "--enable only restores to the backup's own paths"
+            raise ConfigurationError(
+                f"restore {request.path}", why, hint="enable the --into mount yourself, and remove --enable"
+            )
         self._request = request
         self._session = Session(access)
         #: The leader's.
@@ -227,14 +229,14 @@ class _Planner:
         selection = Selection(name, request.recursive, request.into, request.namespace, enable)
         if mount.tainted and request.recursive:
             self.incomplete = (
-                f"the backup may lack a part of {mount.full_path}: it was being removed or moved"
+                f"the backup may lack part of {mount.full_path}: the mount was being removed or moved"
             )
             self._backup.warn(f"warning: {self.incomplete}")
         if _has_secrets(mount):
             return self._secrets(stored, selection)
         if request.version:
             raise ConfigurationError(
-                doing, "only KV secrets have versions", hint="name an older backup instead"
+                doing, "only KV secrets have versions", hint="use an older backup instead"
             )
         if names_config(mount, name):
             return branch_of_setting(self._session, stored, selection)
@@ -243,10 +245,13 @@ class _Planner:
         if is_auth(mount):
             return self._ties.guard_roles(mount, selection, branch_of_roles(self._session, stored, selection))
         if mount.type not in KINDS:
-            why = f"the engine at {mount.path} is {mount.type}; restorable are kv, {', '.join(KINDS)}"
-            policies = f"policies are below {POLICIES}; " if mount.type == "system" else ""
+            why = (
+                f"the engine at {mount.path} is of type {mount.type}; only kv, {', '.join(KINDS)} can be "
+                "restored"
+            )
+            policies = f"policies are under {POLICIES}; " if mount.type == "system" else ""
             raise ConfigurationError(
-                doing, why, hint=f"{policies}bao-backup browse reads what the API returns"
+                doing, why, hint=f"{policies}bao-backup browse can read anything that the API returns"
             )
         verify_listed(self._backup.source)
         return branch_of_kind(self._session, stored, KINDS[mount.type], selection)
@@ -277,8 +282,8 @@ class _Planner:
     def namespace(self, top: str) -> Branch:
         """All that is in a namespace and in those below it. The root's path is empty."""
         if not self._request.recursive or self._request.into:
-            why = "it names a namespace, which is restored whole and at its own path"
-            raise ConfigurationError(f"restore {top or '/'}", why, hint="use --recursive, and no --into")
+            why = "the path is a namespace, which can only be restored as a whole and to its own path"
+            raise ConfigurationError(f"restore {top or '/'}", why, hint="use --recursive, without --into")
         mounts, skipped = self.mounts, list[str]()
         if self._gaps.unknown or self._gaps.wrapped:
             self.incomplete = f"the backup may have more mounts: {self._gaps.warnings[-1]}"
@@ -304,14 +309,17 @@ class _Planner:
         """Returns whether it can be filled. If not, and `top` is in it, raises SecretNotWrittenError."""
         item = namespace_item(path, self.mounts.metadata[path])
         if path in self._gaps.closed:
-            why, hint = "it is sealed, and its keys were not given", f"give --namespace-keys {path[:-1]}=FILE"
+            why, hint = (
+                "the namespace is sealed, and its keys were not provided",
+                f"pass --namespace-keys {path[:-1]}=FILE",
+            )
         elif not supports_namespaces(self._session, item):
-            why, hint = "this server has no namespaces", "restore each of its mounts with --into"
+            why, hint = "this server does not support namespaces", "restore each of its mounts with --into"
         elif self._namespace_exists(item, above=path != top and top.startswith(path)):
             return True
         elif path in self._backup.unsealed.namespaces:
             why, hint = (
-                "it had a seal of its own, and the server lacks it",
+                "the namespace had its own seal, and is missing on the server",
                 "create it with a seal, and unseal it",
             )
         elif self._request.enable:
@@ -320,7 +328,7 @@ class _Planner:
         else:
             why, hint = (
                 "the server has no such namespace",
-                "if it was deleted by accident, --enable creates it again",
+                "if it was deleted by accident, use --enable to recreate it",
             )
         if top.startswith(path):
             raise SecretNotWrittenError(f"restore {path}", why, hint=hint)
@@ -349,8 +357,10 @@ class _Planner:
             if is_auth(mount):
                 self._ties.add_method(mount)
             if count := sum(1 for _ in stored.names()):
-                why = f"what a mount of the type {mount.type} holds is not restorable"
-                self._leave_out(mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up anew")
+                why = f"the contents of a {mount.type} mount cannot be restored"
+                self._leave_out(
+                    mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up again by hand"
+                )
             return
         if enable and not names_config(mount, name) and (setting := setting_of(session, mount)):
             self._folders[mount.full_path + APART + setting.prefix] = setting
@@ -375,13 +385,15 @@ class _Planner:
         """Plan to enable a mount if it is missing. Returns whether it can be filled."""
         session, found = self._session, type_at_server(self._session, mount)
         if found and kind_of(found) != kind_of(mount.type) and not (mount.is_kv and found in KV_TYPES):
-            why = f"the server has a mount of the type {found} there, not {mount.type}"
+            why = f"the server has a mount of type {found} at this path, not {mount.type}"
             if alone:
-                raise SecretNotWrittenError(f"restore {mount.full_path}", why, hint="move it, or use --into")
+                raise SecretNotWrittenError(
+                    f"restore {mount.full_path}", why, hint="move that mount, or use --into"
+                )
             self._leave_out(mount.full_path, why)
             return False
         if not (found or self._request.enable):
-            self._leave_out(mount.full_path, "it is not enabled at the server; --enable enables it again")
+            self._leave_out(mount.full_path, "not enabled on the server; use --enable to enable it")
             return False
         entry = self.mounts.settings_of(mount)
         if not found:
@@ -414,8 +426,8 @@ class _Planner:
         changed = other_tuning(item.data, entry_at_server(self._session, mount))
         if names := [name for name in changed if mount.is_kv or name not in LIFETIMES]:
             self._backup.warn(
-                f"warning: {mount.full_path} has other {', '.join(names)} than in the backup; "
-                "a restore tunes no mount that exists"
+                f"warning: {mount.full_path} differs from the backup in {', '.join(names)}; a restore never "
+                "tunes an existing mount"
             )
 
     def _add(self, item: Item, destination: Destination) -> None:

@@ -45,8 +45,8 @@ from bao_backup.executor.item_branches import Backup, Branch, OpenEngine, Select
 from bao_backup.flows.recovery.ties import Ties, read_quotas, read_ties
 from bao_backup.ports.recovery import Destination
 
-_OR_ACCEPT = "or accept it with --allow-lost-restrictions"
-_AS_WARNED = f"as the warnings say; fix that, {_OR_ACCEPT}"
+_OR_ACCEPT = "or accept the risk with --allow-lost-restrictions"
+_AS_WARNED = f"as the warnings explain; fix that, {_OR_ACCEPT}"
 _WITHHELD = f"logins would lose restrictions, {_AS_WARNED}"
 #: Paths that the warning about templates names.
 _MAX_TEMPLATES = 20
@@ -191,7 +191,7 @@ class TiePlanner:
         if not deleted:
             return role
         paths = ", ".join(target.namespace + POLICIES + name for name in deleted)
-        loss = f"its logins would get in without the restrictions of {paths}, which the server lacks"
+        loss = f"its users could log in without the restrictions of {paths}, which the server lacks"
         if self._options.allow_lost_restrictions:
             return replace(role, note="; ".join(filter(None, (role.note, loss))))
         return replace(role, withheld=f"{loss}; restore that first, {_OR_ACCEPT}")
@@ -238,7 +238,7 @@ class TiePlanner:
             if found.presence is Presence.MISSING and not enable:
                 return "the method lacks the backup's configuration, which --enable restores"
             if found.presence is Presence.DIFFERENT and not (enable and self._options.overwrite):
-                return f"the method has another configuration ({found.note})"
+                return f"the method has a different configuration ({found.note})"
         return ""
 
     def _other_certificates(self, stored: OpenEngine, target: Mount) -> str:
@@ -251,7 +251,7 @@ class TiePlanner:
         folder = target.full_path + ROLE_FOLDERS[CERT]
         for name in self._session.list(folder):
             if (self._session.read(folder + name) or {}).get("certificate", "").strip() not in trusted:
-                return f"the method trusts a certificate that the backup's did not ({folder}{name})"
+                return f"the method trusts a certificate that it did not trust in the backup ({folder}{name})"
         return ""
 
     def _warn_of_leftovers(self, mount: Mount, method: Method) -> None:
@@ -260,13 +260,13 @@ class TiePlanner:
             more = f" and {len(paths) - _MAX_TEMPLATES:,} more" if len(paths) > _MAX_TEMPLATES else ""
             self._warn(
                 f"the backup has templates with the old accessor of {method.path} in "
-                f"{', '.join(paths[:_MAX_TEMPLATES])}{more}: they find nothing for new users, and old "
-                f"metadata for the others, until you replace {old} with {new}"
+                f"{', '.join(paths[:_MAX_TEMPLATES])}{more}: they resolve to nothing for new users, and to "
+                f"old metadata for other users, until you replace {old} with {new}"
             )
         if not self._options.enable and lockout_item(mount, self._mounts().settings_of(mount)):
             self._warn(f"the user lockout of {mount.full_path} was tuned, which only --enable restores")
         if count := self._ties.locked_users[old]:
-            self._warn(f"{method.path}: the lockout of {count_in_words(count, 'user')} does not come back")
+            self._warn(f"{method.path}: the lockout of {count_in_words(count, 'user')} is not restored")
 
     def _warn(self, text: str) -> None:
         self._backup.warn(f"warning: {printable(text)}")

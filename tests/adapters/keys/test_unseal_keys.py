@@ -91,12 +91,12 @@ REFUSED = [
     (json.dumps({"key1": encoded(A)}), "share 1 is encoded twice"),
     (A.encode().hex(), "share 1 is encoded twice.*xxd -r -p"),
     (encoded(INIT), "encoded twice"),
-    (INIT[:100], "not the JSON of operator init"),
+    (INIT[:100], "neither the JSON output of operator init"),
     (f"kind: Secret\ndata: [{A}", "nor other valid JSON or YAML: line 2"),
     (f"kind: Secret\ndata:\n  key1: {A[:41]}", "not base64"),
     (f"$ANSIBLE_VAULT;1.1;AES256\n{HEX[0]}", "ansible-vault view"),
     ("key1: ENC[AES256_GCM,data:abc]", "sops -d"),
-    (f"Initial Root Token: {TOKEN}", "there is none"),
+    (f"Initial Root Token: {TOKEN}", "contains no keys"),
     # Deeper than the limit that the client of Kubernetes sets, in case its tests ran before.
     ('{"a":' * 13_000 + "1" + "}" * 13_000, "too deeply"),
     ("kind: Secret\ndata: " + "[" * 100_000, "too deeply: the limit is 100 levels"),
@@ -148,7 +148,7 @@ def test_a_mounted_secret(tmp_path, files):
 @pytest.mark.parametrize("value", [A, B, HEX[0], f"{A},{C}"])
 def test_a_key_as_the_name_of_the_file(value):
     """The error does not repeat it."""
-    with pytest.raises(KeysUnusableError, match="in the place of the file's name") as caught:
+    with pytest.raises(KeysUnusableError, match="instead of a file name") as caught:
         read_key_files(Path(value))
     assert value[4:14] not in caught.value.message
 

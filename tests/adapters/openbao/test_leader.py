@@ -50,16 +50,16 @@ def test_the_active_one(position: int, tmp_path: Path) -> None:
         (reply(501), "not initialised"),
         (reply(503), "sealed"),
         (reply(530), "removed from the cluster"),
-        (reply(302, b"", "Location: http://127.0.0.1:1/"), "answers 302"),
-        (reply(502), "answers 502"),
+        (reply(302, b"", "Location: http://127.0.0.1:1/"), "returned 302"),
+        (reply(502), "returned 502"),
         (reply(400, b"Client sent an HTTP request to an HTTPS server."), "it speaks TLS: .* https://"),
-        (reply(400, b'{"errors":["no such host here"]}'), "answers 400, no such host here"),
-        (reply(200, b"<html>welcome</html>"), "answers 200, but is not OpenBao"),
-        (reply(200, b'{"sealed":false,"standby":true}'), "answers 200, but is not OpenBao"),
-        (reply(200, b"[1]"), "answers 200, but is not OpenBao"),
-        (Script(()), "it closed the connection without an answer"),
-        (Script((b"SSH-2.0-OpenSSH_9.2\r\n",)), "its answer is not HTTP"),
-        (Script((b"HTTP/1.1 200 OK\r\nX: " + b"x" * 100_000,)), "its answer is not HTTP"),
+        (reply(400, b'{"errors":["no such host here"]}'), "returned 400, no such host here"),
+        (reply(200, b"<html>welcome</html>"), "returned 200, but is not OpenBao"),
+        (reply(200, b'{"sealed":false,"standby":true}'), "returned 200, but is not OpenBao"),
+        (reply(200, b"[1]"), "returned 200, but is not OpenBao"),
+        (Script(()), "the server closed the connection without a response"),
+        (Script((b"SSH-2.0-OpenSSH_9.2\r\n",)), "the response is not HTTP"),
+        (Script((b"HTTP/1.1 200 OK\r\nX: " + b"x" * 100_000,)), "the response is not HTTP"),
     ],
 )
 def test_each_state_by_its_name(script: Script, said: str, tmp_path: Path) -> None:
@@ -158,7 +158,7 @@ def test_no_token_elsewhere(tmp_path: Path) -> None:
         (tmp_path / "token").write_text("s.token", encoding="utf-8")
         leader = Leader(address=elsewhere.url)
         bao.login(leader)
-        with pytest.raises(InternalError, match="not one of the configured addresses"):
+        with pytest.raises(InternalError, match="that address is not configured"):
             bao.snapshot(leader)
         assert elsewhere.seen == []
 

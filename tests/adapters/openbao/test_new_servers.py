@@ -68,7 +68,7 @@ def test_a_key_that_the_server_repeats_is_in_no_error():
         servers = servers_at(stub.url)
         with pytest.raises(RestoreRefusedError) as refused:
             servers.node(servers.survey()[0]).unseal([b"key"])
-    assert refused.value.why == "it answers 400 Bad Request"
+    assert refused.value.why == "the server returned 400 Bad Request"
 
 
 def test_plain_http_needs_the_permission():

@@ -114,7 +114,7 @@ def test_a_proxy_that_is_not_trusted(monkeypatch, tmp_path):
         lambda _: HttpResponse(), context=Authority(tmp_path / "ca").server_context("proxy")
     ) as proxy:
         monkeypatch.setenv("BAO_PROXY_ADDR", proxy.url.replace("//", "//me:secret@"))
-        with pytest.raises(LeaderError, match="of BAO_PROXY_ADDR has a certificate that does not verify"):
+        with pytest.raises(LeaderError, match="from BAO_PROXY_ADDR has an untrusted certificate"):
             HttpBao(
                 replace(settings_for("https://bao.test", folder=tmp_path), skip_verify=True)
             ).find_leader()
@@ -125,7 +125,7 @@ def test_a_proxy_that_refuses(monkeypatch, tmp_path: Path) -> None:
     """It gets its login, and the error names it without the password."""
     with HttpServer(lambda _: HttpResponse(407)) as proxy:
         monkeypatch.setenv("BAO_HTTP_PROXY", proxy.url.replace("//", "//me:se%40cret@"))
-        with pytest.raises(LeaderError, match="of BAO_HTTP_PROXY answers 407") as caught:
+        with pytest.raises(LeaderError, match="from BAO_HTTP_PROXY returned 407") as caught:
             HttpBao(settings_for("https://bao.test", folder=tmp_path)).find_leader()
     assert proxy.requests[0].headers["proxy-authorization"] == "Basic bWU6c2VAY3JldA=="
     assert "cret" not in caught.value.message

@@ -116,7 +116,7 @@ def test_no_answer_in_time(script: Script, tmp_path: Path) -> None:
     with ScriptedServer({LOOKUP: script}) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.2))
         bao.login(Leader(address=server.url))
-        with pytest.raises(LeaderLostError, match=r"no answer within 0\.2 s"):
+        with pytest.raises(LeaderLostError, match="no response within 0\\.2 s"):
             bao.login_facts(Leader(address=server.url))
 
 
@@ -148,7 +148,7 @@ def test_no_seal(script: Script, tmp_path: Path) -> None:
     """An answer that is not from OpenBao is an error."""
     with ScriptedServer({SEAL: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
-        with pytest.raises(LeaderLostError, match="not as OpenBao does"):
+        with pytest.raises(LeaderLostError, match="not an OpenBao response"):
             bao.seal(leader)
 
 
@@ -361,4 +361,4 @@ def test_nodes_in_order(tmp_path: Path) -> None:
     assert nodes[1].leader is not None
     assert nodes[1].applied_index == 7
     assert late.state is unreachable
-    assert late.description in ("no answer within 0.2 s", "no answer within 1 s")  # of a call, or of all
+    assert late.description in ("no response within 0.2 s", "no response within 1 s")  # of a call, or of all

@@ -151,9 +151,9 @@ def test_answers(script: Script, expected: type[BaoBackupError], tmp_path: Path)
 
 def test_the_servers_words(tmp_path: Path) -> None:
     """The error quotes the server, unless the text repeats the token."""
-    assert "it answers 400, the server's words" in failure(reply(400, ERRORS), tmp_path).why
+    assert "the server returned 400, the server's words" in failure(reply(400, ERRORS), tmp_path).why
     told = reply(400, b'{"errors":["what is %s?"]}' % TOKEN.encode())
-    assert "it answers 400" in failure(told, tmp_path).why
+    assert "the server returned 400" in failure(told, tmp_path).why
 
 
 def test_a_snapshot_that_the_server_cannot_read_is_no_matter_of_keys(tmp_path: Path) -> None:
@@ -161,7 +161,7 @@ def test_a_snapshot_that_the_server_cannot_read_is_no_matter_of_keys(tmp_path: P
     assert "--force" in failure(reply(400, ERRORS), tmp_path).hint
     error = failure(reply(500, ERRORS), tmp_path)
     assert "--force" not in error.hint
-    assert "look at the server's log" in error.hint
+    assert "check the server's log" in error.hint
 
 
 @pytest.mark.parametrize(
@@ -193,7 +193,7 @@ def test_no_answer_in_time(tmp_path: Path) -> None:
     """If a server received everything, and does not answer, the outcome is unknown."""
     error = failure(Script((), End.HOLD), tmp_path, answer=0.3)
     assert type(error) is RestoreUnknownError
-    assert "no answer within 0.3 s" in error.why
+    assert "no response within 0.3 s" in error.why
 
 
 def test_nobody_listens(tmp_path: Path) -> None:
@@ -248,8 +248,8 @@ def test_a_source_that_raises(after: int, tmp_path: Path) -> None:
         (lambda: pieces(BODY[:-1]), "ended at 299999 of 300000 bytes"),
         (lambda: pieces(BODY[:10]), "ended at 10 of 300000 bytes"),
         (lambda: iter(()), "ended at 0 of 300000 bytes"),
-        (lambda: pieces(BODY + b"x"), "goes on behind the 300000 bytes"),
-        (lambda: pieces(BODY + b"x" * 500_000), "goes on behind the 300000 bytes"),
+        (lambda: pieces(BODY + b"x"), "is longer than the announced 300000 bytes"),
+        (lambda: pieces(BODY + b"x" * 500_000), "is longer than the announced 300000 bytes"),
     ],
 )
 def test_a_source_of_another_size(source: Callable[[], Iterator[bytes]], why: str, tmp_path: Path) -> None:
@@ -313,7 +313,7 @@ def interrupted(site: Site, chunks: Iterator[bytes], size: int) -> BaoBackupErro
     with site.server.when_called(site.bao.interrupt), pytest.raises(BaoBackupError) as caught:
         site.restore(chunks, size)
     assert time.monotonic() - begun < 30
-    assert "this side closed the connection" in caught.value.why
+    assert "bao-backup closed the connection" in caught.value.why
     return caught.value
 
 
@@ -341,6 +341,6 @@ def test_interrupted_between_two_chunks(tmp_path: Path) -> None:
             site.bao.interrupt()
             yield BODY[200_000:]
 
-        with pytest.raises(RestoreCutOffError, match="this side closed"):
+        with pytest.raises(RestoreCutOffError, match="bao-backup closed"):
             site.restore(source())
         assert len(site.received()) <= len(BODY) - HELD_BACK

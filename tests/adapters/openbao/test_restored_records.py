@@ -38,5 +38,5 @@ def test_a_database_record(part, record, unknown):
     (item,) = part(None, "db/", "any/").load(Stored(part.stored, record), None)
 
     assert item.absent == (
-        unknown and f"this version does not know its value of {unknown}; upgrade bao-backup"
+        unknown and f"this version does not support its value of {unknown}; upgrade bao-backup"
     )

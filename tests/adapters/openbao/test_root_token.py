@@ -56,7 +56,7 @@ def test_the_pad_opens_the_token(tmp_path: Path) -> None:
 )
 def test_an_answer_without_a_token_is_refused(tmp_path: Path, pad: str, answer: str) -> None:
     """No empty or broken token is returned, and the error holds no part of the answer."""
-    with pytest.raises(LoginError, match="no token that fits") as caught:
+    with pytest.raises(LoginError, match="no token for this attempt") as caught:
         make(tmp_path, pad, answer)
     assert caught.value.__context__ is None
 

@@ -33,17 +33,19 @@ UNCLEAR = {
     "proxy timeout": reply(504),
 }
 REFUSALS = {
-    "may not do that: it is unknown": reply(403, b'{"errors":["permission denied"]}'),
+    "permission denied: the token is unknown": reply(403, b'{"errors":["permission denied"]}'),
     "needs create and update on kv/data/db": reply(
         403, b'{"errors":["1 error occurred: permission denied"]}'
     ),
     "is sealed": reply(503, b'{"errors":["Vault is sealed"]}'),
-    "answers 307": reply(307),
+    "returned 307": reply(307),
 }
 OF_ONE_SECRET = {
-    "somebody else wrote it meanwhile": reply(400, b'{"errors":["check-and-set parameter did not match"]}'),
-    "the server refuses its content (400)": reply(400, b'{"errors":["bad a-secret-value"]}'),
-    "it is too large for the server": reply(413),
+    "another client wrote to it during the restore": reply(
+        400, b'{"errors":["check-and-set parameter did not match"]}'
+    ),
+    "the server rejected the content (400)": reply(400, b'{"errors":["bad a-secret-value"]}'),
+    "the item is too large for the server": reply(413),
 }
 each_engine = pytest.mark.parametrize("engine", [PLAIN, VERSIONED], ids=["plain", "versioned"])
 
@@ -112,6 +114,6 @@ def test_a_web_page_is_no_version(engine, tmp_path: Path) -> None:
     with (
         answering(WEB_PAGE) as server,
         client(server, tmp_path, engine) as secrets,
-        pytest.raises(SecretNotWrittenError, match="not that of a server"),
+        pytest.raises(SecretNotWrittenError, match="not from OpenBao or Vault"),
     ):
         secrets.look(ITEM)

@@ -201,7 +201,7 @@ def test_not_the_leader(status: int, tmp_path: Path) -> None:
 
 def test_gone(tmp_path: Path) -> None:
     """A server that is not there, or ends the connection without an answer, is not the leader."""
-    with pytest.raises(LeaderLostError, match="without an answer"):
+    with pytest.raises(LeaderLostError, match="without a response"):
         read(Script(()), tmp_path)
     bao, leader = logged_in("http://127.0.0.1:1", tmp_path)
     with pytest.raises(LeaderLostError, match="connection refused"):

@@ -85,14 +85,14 @@ def test_the_server_name(ours: Authority, tmp_path: Path) -> None:
     """The certificate must contain the configured server name, not the host of the address."""
     context = ours.server_context("named", ("bao.test",))
     assert ask(tmp_path, context, ours.ca_file, "bao.test") == "127.0.0.1"
-    with pytest.raises(ServerUntrustedError, match=r"it is for bao\.test, not for 127\.0\.0\.1"):
+    with pytest.raises(ServerUntrustedError, match="it is valid for bao\\.test, not for 127\\.0\\.0\\.1"):
         ask(tmp_path, context, ours.ca_file)
 
 
 def test_another_name(ours: Authority, tmp_path: Path) -> None:
     """A certificate for other names is refused, and the error lists them."""
     context = ours.server_context("others", ("a.test", "b.test", "10.0.0.1"))
-    said = r"it is for a\.test, b\.test, 10\.0\.0\.1, not for bao\.test"
+    said = "it is valid for a\\.test, b\\.test, 10\\.0\\.0\\.1, not for bao\\.test"
     with pytest.raises(ServerUntrustedError, match=said):
         ask(tmp_path, context, ours.ca_file, "bao.test")
 
@@ -100,7 +100,7 @@ def test_another_name(ours: Authority, tmp_path: Path) -> None:
 def test_another_ca(ours: Authority, tmp_path: Path) -> None:
     """A certificate of an unknown CA is refused, whatever name it holds."""
     theirs = Authority(tmp_path / "theirs", "somebody else")
-    with pytest.raises(ServerUntrustedError, match="the configured CA did not issue it"):
+    with pytest.raises(ServerUntrustedError, match="not issued by the configured CA"):
         ask(tmp_path, theirs.server_context("theirs"), ours.ca_file)
 
 
@@ -108,7 +108,7 @@ def test_no_ca(ours: Authority, tmp_path: Path) -> None:
     """Without a configured CA, the error says that a private CA must be named."""
     with ScriptedServer(ACTIVE, ours.server_context("private")) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path))
-        with pytest.raises(ServerUntrustedError, match=r"no CA that this machine trusts issued it.*caFile"):
+        with pytest.raises(ServerUntrustedError, match="not issued by a CA that this machine trusts.*caFile"):
             bao.find_leader()
 
 
@@ -154,7 +154,7 @@ def test_a_missing_or_foreign_client_certificate(
 ) -> None:
     """The error distinguishes the two cases, and names the option."""
     foreign = Authority(tmp_path / "theirs").issue("client", ())
-    for shown, said in ((None, "none is configured"), (foreign, "another CA issued it")):
+    for shown, said in ((None, "none is configured"), (foreign, "not issued by the server's client CA")):
         settings = settings_for(strict.url, folder=tmp_path, ca_file=str(ours.ca_file), certificate=shown)
         with pytest.raises(ServerAddressError, match=said):
             HttpBao(settings).find_leader()
@@ -235,7 +235,7 @@ def test_the_ca_file(ours: Authority, tmp_path: Path) -> None:
     with pytest.raises(ConfigurationError, match=r"missing\.crt: no such file"):
         ask(tmp_path, context, tmp_path / "missing.crt")
     (tmp_path / "text.crt").write_text("no certificate\n", encoding="utf-8")
-    with pytest.raises(ConfigurationError, match=r"text\.crt: it holds no PEM certificate"):
+    with pytest.raises(ConfigurationError, match="text\\.crt: the file contains no PEM certificate"):
         ask(tmp_path, context, tmp_path / "text.crt")
 
 

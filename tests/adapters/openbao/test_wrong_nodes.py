@@ -73,7 +73,7 @@ def test_only_other_nodes_answer(name: str, tmp_path: Path) -> None:
     """Not one byte is given out, and the error names the balancer."""
     with balancer(SNAPSHOT, OTHER_NODES[name]) as server:
         bao, leader = logged_in(server.url, tmp_path)
-        with pytest.raises(WrongNodeError, match="a load balancer gave"):
+        with pytest.raises(WrongNodeError, match="a load balancer sent"):
             next(iter(bao.snapshot(leader)))
 
 

@@ -221,7 +221,7 @@ def test_a_client_key_from_a_pipe(tmp_path, piped):
 
     for _ in range(2):
         load(key)
-        with pytest.raises(api.BaoBackupError, match="its own key"):
+        with pytest.raises(api.BaoBackupError, match="its unencrypted key"):
             load(wrong)
 
 

@@ -73,14 +73,14 @@ def test_keys_from_standard_input() -> None:
     [
         (OTHER_KEY, 6, "KeysRefused"),
         ("mistyped", 1, "share 1 is not 32 or 33 bytes"),
-        ("", 1, "there is none"),
+        ("", 1, "contains no keys"),
         ('{"recovery_keys_b64": ["' + OTHER_KEY + '"]}', 1, "recovery keys, which cannot open a backup"),
         (
             f"Recovery Key 1: {OTHER_KEY}\n\nInitial Root Token: s.x\n",
             1,
             "recovery keys, which cannot open a backup",
         ),
-        ("{", 1, "not the JSON of operator init"),
+        ("{", 1, "neither the JSON output of operator init"),
         (f"{KEY[:-1]}", 1, "share 1 is not"),
     ],
 )
@@ -97,7 +97,7 @@ def test_keys_that_do_not_open_it(command: Command, keys: Path, content: str, co
 def test_a_static_key_is_for_a_static_seal(command: Command, keys: Path) -> None:
     """The line names both."""
     answer = command("prove", str(GENUINE), "--static-key", str(keys), config=None)
-    assert "the backup's seal is of the type shamir, and --static-key is for static" in answer.complaint
+    assert "the backup's seal is of type shamir, but --static-key is for static" in answer.complaint
 
 
 def test_one_source_of_keys_is_needed(command: Command, keys: Path) -> None:

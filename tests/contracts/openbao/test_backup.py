@@ -164,7 +164,7 @@ class BaoContract:
         bao = cluster.open_stalling(0.3)
         leader = bao.find_leader()
         bao.login(leader)
-        with pytest.raises(SnapshotStalledError, match=r"no byte for 0\.3 s"):
+        with pytest.raises(SnapshotStalledError, match="no data for 0\\.3 s"):
             list(bao.snapshot(leader))
 
     def test_close_from_another_thread(self, cluster: Cluster) -> None:
@@ -189,7 +189,7 @@ class BaoContract:
         reader.join(AT_ONCE)
         assert time.monotonic() - begun < AT_ONCE
         assert len(caught) == 1
-        assert "this side closed" in str(caught[0])
+        assert "bao-backup closed" in str(caught[0])
         stream.close()
 
     def test_close_before_reading(self, cluster: Cluster) -> None:

@@ -83,5 +83,5 @@ def test_a_large_seal_with_wrong_keys_in_front() -> None:
 
 def test_the_search_has_an_end() -> None:
     """It says so, and does not call the keys wrong."""
-    with pytest.raises(KeysUnusableError, match="there are more"):
+    with pytest.raises(KeysUnusableError, match="too many to try"):
         check(*(BYTES(32) + b"\1" for _ in range(100)))

@@ -68,7 +68,7 @@ def test_the_defaults_of_the_openbao_chart():
         "*/15 * * * *",
         {"maxAge": "14d"},
     )
-    assert any("s3Host: it is not set" in note for note in conversion.notes)
+    assert any("s3Host: not set" in note for note in conversion.notes)
     assert "retention" not in backup_of(converted(openbao({"s3ExpireDays": ""})))
 
 

@@ -289,7 +289,7 @@ def agent_with(**storages: Any) -> dict[str, Any]:
     ("content", "field", "expected"),
     [
         ({**VAULT, "storage_type": "tape"}, "bucket", "expected one of local, aws-s3"),
-        ({**VAULT, "storage_type": "aws-s3"}, "bucket", "aws_s3_bucket: it is missing"),
+        ({**VAULT, "storage_type": "aws-s3"}, "bucket", "aws_s3_bucket: the setting is missing"),
         ({**LOCAL, "path_prefix": "here"}, "path", "the path is not absolute"),
         (agent_with(swift={"a": 1}), "bucket", "no storage that bao-backup supports"),
         ({"vault": {"url": SERVER}}, "bucket", "no storage"),
@@ -298,7 +298,7 @@ def agent_with(**storages: Any) -> dict[str, Any]:
         (agent_with(aws={"bucket": "b", "endpoint": "env://URL"}), "endpoint", "came from env://URL"),
         (agent_with(aws={"bucket": "b", "endpoint": "${URL}"}), "endpoint", "came from a template"),
         (agent_with(aws={"bucket": "b", "endpoint": "https://a:PRIVATE@b"}), "endpoint", "without user name"),
-        (agent_with(s3={"bucket": "b"}), "endpoint", "endpoint: it is missing"),
+        (agent_with(s3={"bucket": "b"}), "endpoint", "endpoint: the setting is missing"),
         (agent_with(azure={"container": "b", "cloudDomain": "example"}), "endpoint", "ACCOUNT.example"),
     ],
 )
@@ -337,10 +337,10 @@ SHELL, GIVEN = "https://shell.example:8200", "https://given.example:8200"
         (AGENT, (), (SHELL,), SERVER, None),
         ({"addr": SERVER}, (), (SHELL,), SERVER, None),
         (AGENT, (GIVEN,), (SHELL,), GIVEN, "--address replaces"),
-        ({**AGENT, "vault": {}}, (), (SHELL,), SHELL, "of this shell"),
+        ({**AGENT, "vault": {}}, (), (SHELL,), SHELL, "from this shell"),
         ({**AGENT, "vault": {}}, (), (), "https://127.0.0.1:8200", "the tool's default"),
         ({**AGENT, "vault": {"url": "${ADDR}"}}, (), (SHELL,), FILL_IN, "fill in"),
-        (LOCAL, (), (SHELL,), SHELL, "of this shell"),
+        (LOCAL, (), (SHELL,), SHELL, "from this shell"),
         (LOCAL, (), (), FILL_IN, "names no server"),
     ],
 )

@@ -32,7 +32,7 @@ def test_what_is_a_canary(text: str, canary: Canary) -> None:
 )
 def test_what_is_none(text: str) -> None:
     """A truncated digest must not be accepted as a missing one."""
-    with pytest.raises(ConfigurationError, match="read a canary"):
+    with pytest.raises(ConfigurationError, match="parse a canary"):
         parse_canary(text)
 
 

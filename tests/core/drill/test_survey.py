@@ -60,6 +60,6 @@ def test_mounts_that_do_not_answer() -> None:
         survey.judge_mounts(refusals, "OpenBao")
     del refusals[survey.mounts[2]]
     assert survey.judge_mounts(refusals, "OpenBao") == [
-        "acme/ (acme), old/ (old): a drill runs no external plugins",
-        "agent_registry/ (agent_registry): built into Vault 2, and not into OpenBao",
+        "acme/ (acme), old/ (old): drills do not run external plugins",
+        "agent_registry/ (agent_registry): built into Vault 2, but not into OpenBao",
     ]

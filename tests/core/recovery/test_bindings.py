@@ -60,7 +60,7 @@ def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
         (EVE, None, METHOD, "no list"),
         (EVE, [], METHOD, "no longer has the entity"),
         (EVE, [EVE, Alias("a3", "EVE", "new", "e2")], METHOD, "another entity"),
-        (EVE, [EVE, Alias("a3", "evelyn", "new", "e1")], METHOD, "another name"),
+        (EVE, [EVE, Alias("a3", "evelyn", "new", "e1")], METHOD, "a different name"),
         (EVE, [EVE], METHOD._replace(mismatch="another issuer"), "another issuer"),
         (TEMPS, [TEMPS._replace(method="auth/original/")], METHOD, "auth/original/ uses it"),
         (TEMPS, [TEMPS], METHOD._replace(local=True), "local"),
@@ -88,7 +88,7 @@ def test_only_a_restriction_is_a_loss(entity, lost):
     """A lost grant is counted."""
     method = METHOD._replace(policies=("staff", "by-team"))
     found = plan(stored([EVE], **entity), [EVE], method=method, denied="denied")
-    assert found.losses == ([f"eve (entity eve) would get in without {lost}: denied"] if lost else [])
+    assert found.losses == ([f"eve (entity eve) could log in without {lost}: denied"] if lost else [])
     assert found.unbound == ({} if lost else {"denied": 1})
 
 
@@ -176,7 +176,7 @@ def test_a_bound_alias_loses_what_was_deleted(before, now, deleted, rules, lost,
     found = plan(
         stored([EVE], rules[0], **before), [EVE, *bound], rules[1], live=Live(stored(**now), deleted)
     )
-    expected = [f"eve (entity eve) would get in without {lost}"] if lost else []
+    expected = [f"eve (entity eve) could log in without {lost}"] if lost else []
     assert [loss.partition(":")[0] for loss in found.losses] == expected
 
 
@@ -214,5 +214,5 @@ def test_approle_has_only_the_restored_logins_and_shows_no_role_id():
     backup = stored(aliases)
     backup.entities = {alias.owner: Identity(alias.owner, alias.owner, disabled=True) for alias in aliases}
     warnings = [*describe(method, plan(backup, method=method))]
-    assert warnings[-1] == "auth/sso/: 5 more would get in without their restrictions"
+    assert warnings[-1] == "auth/sso/: 5 more could log in without their restrictions"
     assert "role-id" not in "".join(warnings)

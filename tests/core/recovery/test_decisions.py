@@ -77,8 +77,8 @@ def test_what_a_write_destroys(own: int, engine: int | None, loss: str) -> None:
     ("own", "engine", "ends", "said"),
     [
         (0, "0s", "", ""),
-        (0, "1h0m0s", "", "is deleted 3600 s after the write; the backup's has none"),
-        (60, "1h0m0s", LAST, f"is deleted 60 s after the write; the backup's has {LAST}"),
+        (0, "1h0m0s", "", "is deleted 3600 s after the write; deletion time in the backup: none"),
+        (60, "1h0m0s", LAST, f"is deleted 60 s after the write; deletion time in the backup: {LAST}"),
         (60, "-1s", LAST, "has no deletion time"),
     ],
 )

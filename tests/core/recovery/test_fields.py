@@ -69,7 +69,9 @@ def test_a_policy_with_a_new_option_is_not_written(fields, named):
     record = json.dumps({"Raw": "# rules", **fields}).encode()
     item = policy_item("app", read_policy(record), datetime(2026, 11, 23, tzinfo=UTC))
     assert item.unreadable == bool(named)
-    assert item.absent == (named and f"this version does not know its value of {named}; upgrade bao-backup")
+    assert item.absent == (
+        named and f"this version does not support its value of {named}; upgrade bao-backup"
+    )
 
 
 @pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])

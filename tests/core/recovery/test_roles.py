@@ -32,14 +32,14 @@ def test_a_path_names_roles(kind, name, recursive, role):
 @pytest.mark.parametrize(
     ("kind", "name", "recursive", "why"),
     [
-        ("userpass", "users/ada", False, "passwords are not restorable"),
-        ("ldap", "groups/", True, "its auth method is ldap"),
-        ("approle", "role/web/secret-id", False, "secret ids are not restorable"),
-        ("approle", "role/web/role-id", False, "it is a part of a role"),
+        ("userpass", "users/ada", False, "passwords cannot be restored"),
+        ("ldap", "groups/", True, "the auth method is of type ldap"),
+        ("approle", "role/web/secret-id", False, "secret ids cannot be restored"),
+        ("approle", "role/web/role-id", False, "the path is part of a role"),
         ("jwt", "login", False, "below auth/x/role/, auth/x/cel/role/, and auth/x/config"),
         ("cert", "role/web", False, "below auth/x/certs/"),
-        ("approle", "role/", False, "it names a folder"),
-        ("approle", "role/web", True, "it is no folder"),
+        ("approle", "role/", False, "the path is a folder"),
+        ("approle", "role/web", True, "the path is not a folder"),
     ],
 )
 def test_what_is_not_restorable_is_named(kind, name, recursive, why):
@@ -81,6 +81,6 @@ def test_differences(backup, server, fields):
 def test_what_a_write_leaves_out():
     """A role that is overwritten keeps its secret ids."""
     role = {"bind_secret_id": True, "local_secret_ids": True}
-    assert "secret ids are not restorable" in write_warning(role, None)
+    assert "secret ids cannot be restored" in write_warning(role, None)
     assert write_warning(role, role) == write_warning({"bind_secret_id": False}, None) == ""
-    assert "local_secret_ids is not restorable" in write_warning(role, {"local_secret_ids": False})
+    assert "local_secret_ids cannot be restored" in write_warning(role, {"local_secret_ids": False})

@@ -48,7 +48,7 @@ def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
         backup=9, backup_encrypted_held=6, backup_differences=3, backup_missing=3, backup_lost=1
     )
     (doubt,) = doubts(combine(changed, marker, settled=False))
-    assert "of the backup's records, 2 changed and 1 disappeared since: clients did that, unless" in doubt
+    assert "2 of the backup's records have changed and 1 have disappeared: clients did that, unless" in doubt
 
 
 @pytest.mark.parametrize(

@@ -13,12 +13,12 @@ BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=10
 @pytest.mark.parametrize(
     ("index", "why", "asks_again"),
     [
-        (99, "its Raft index is 99, and the leader had applied 100", False),
+        (99, "its Raft index is 99, but the leader had applied 100", False),
         (100, "", False),
         (102, "", False),
         (103, "", True),
         (110, "", True),
-        (111, "it is of another cluster: its Raft index is 111, and the leader's log ends at 110", True),
+        (111, "it comes from another cluster: its Raft index is 111, but the leader's log ends at 110", True),
     ],
 )
 def test_the_index(index: int, why: str, asks_again: bool) -> None:

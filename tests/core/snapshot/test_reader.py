@@ -105,7 +105,7 @@ def test_cut_off_at_any_byte_it_is_refused_as_truncated() -> None:
 def test_place_of_truncation(size: int, place: str) -> None:
     """The refusal of a truncated archive says where it ends."""
     error = refusal(SNAPSHOT[:size])
-    assert error.why == f"it ends after {size:,} bytes, {place}"
+    assert error.why == f"the archive ends after {size:,} bytes, {place}"
     assert (error.reason, error.exit_code) == ("ArchiveTruncated", 6)
 
 
@@ -204,7 +204,7 @@ def test_refused_for_good() -> None:
     with pytest.raises(ArchiveError) as third:
         reader.finish()
     assert first.value is second.value is third.value
-    assert first.value.why == "it is not gzip"
+    assert first.value.why == "the data is not gzip"
 
 
 def test_on_key() -> None:

@@ -66,18 +66,18 @@ def endless(head: bytes, piece: bytes, count: int) -> Iterator[bytes]:
 
 
 HOSTILE: dict[str, tuple[Callable[[], Iterator[bytes]], str]] = {
-    "64 MiB of zeros and nothing else": (lambda: squeezed(zeros(64 * MIB)), "it has no meta.json"),
+    "64 MiB of zeros and nothing else": (lambda: squeezed(zeros(64 * MIB)), "the archive has no meta.json"),
     "64 MiB of zeros after a member": (
         lambda: squeezed(itertools.chain(state(0, [bytes(BLOCK)]), zeros(64 * MIB))),
-        "it has no SHA256SUMS",
+        "the archive has no SHA256SUMS",
     ),
     "128 MiB of zeros in state.bin": (
         lambda: squeezed(state(1 << 40, zeros(128 * MIB))),
-        "it unpacks to more than 100 times its size, unlike a snapshot",
+        "the archive unpacks to more than 100 times its size, unlike a snapshot",
     ),
     "a record of 2 GiB": (
         lambda: squeezed(state(1 << 40, endless(varint((1 << 31) - 1) + b"\x0a\x01k\x12", bytes(MIB), 64))),
-        "its gzip stream is whole, but the tar ends inside state.bin",
+        "the gzip stream is complete, but the tar ends inside state.bin",
     ),
     "a value of nearly 2 GiB": (
         lambda: squeezed(
@@ -86,13 +86,13 @@ HOSTILE: dict[str, tuple[Callable[[], Iterator[bytes]], str]] = {
                 endless(varint((1 << 31) - 1) + b"\x0a\x01k\x12" + varint((1 << 31) - 9), bytes(MIB), 64),
             )
         ),
-        "its gzip stream is whole, but the tar ends inside state.bin",
+        "the gzip stream is complete, but the tar ends inside state.bin",
     ),
     "an endless key": (
         lambda: squeezed(
             state(1 << 40, endless(varint(1 << 30) + b"\x0a" + varint(1 << 29), b"k" * MIB, 64))
         ),
-        "its gzip stream is whole, but the tar ends inside state.bin",
+        "the gzip stream is complete, but the tar ends inside state.bin",
     ),
     "an endless meta.json": (
         lambda: squeezed(itertools.chain([tar_header("meta.json", 1 << 30)], zeros(64 * MIB))),
@@ -100,15 +100,15 @@ HOSTILE: dict[str, tuple[Callable[[], Iterator[bytes]], str]] = {
     ),
     "a name without end in the gzip header": (
         lambda: endless(gzip_header(8), b"n" * 65_536, 200),
-        "nothing can be unpacked from its first 1,048,576 bytes",
+        "nothing can be unpacked from the first 1,048,576 bytes",
     ),
     "a comment without end in the gzip header": (
         lambda: endless(gzip_header(16), b"n" * MIB, 20),
-        "nothing can be unpacked from its first 1,048,576 bytes",
+        "nothing can be unpacked from the first 1,048,576 bytes",
     ),
     "empty deflate blocks without end": (
         lambda: endless(gzip_header(0), b"\0\0\0\xff\xff" * 10_000, 100),
-        "nothing can be unpacked from its first 1,048,576 bytes",
+        "nothing can be unpacked from the first 1,048,576 bytes",
     ),
 }
 

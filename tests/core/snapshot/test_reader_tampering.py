@@ -40,40 +40,40 @@ STATE_LINE = f"{STATE_HASH}  state.bin"
 
 WRONG: dict[str, tuple[bytes, str]] = {
     # the outer layer
-    "nothing like gzip": (b'{"errors":[]}', "it is not gzip"),
-    "only the first byte of gzip": (b"\x1fHTTP", "it is not gzip"),
-    "another method than deflate": (b"\x1f\x8b\x07" + WHOLE[3:], r"its gzip stream is corrupt within .*"),
-    "garbage after it": (WHOLE + b"x", "bytes follow the end of its gzip stream"),
-    "zeros after it": (WHOLE + bytes(512), "bytes follow the end of its gzip stream"),
-    "a second gzip member": (WHOLE + gzip.compress(b""), "bytes follow the end of its gzip stream"),
-    "the same twice": (WHOLE * 2, "bytes follow the end of its gzip stream"),
-    "a wrong CRC": (WHOLE[:-8] + bytes(4) + WHOLE[-4:], r"its gzip stream is corrupt within .*"),
-    "a wrong length": (WHOLE[:-4] + bytes(4), r"its gzip stream is corrupt within .*"),
+    "nothing like gzip": (b'{"errors":[]}', "the data is not gzip"),
+    "only the first byte of gzip": (b"\x1fHTTP", "the data is not gzip"),
+    "another method than deflate": (b"\x1f\x8b\x07" + WHOLE[3:], "the gzip stream is corrupt within .*"),
+    "garbage after it": (WHOLE + b"x", "there is extra data after the gzip stream"),
+    "zeros after it": (WHOLE + bytes(512), "there is extra data after the gzip stream"),
+    "a second gzip member": (WHOLE + gzip.compress(b""), "there is extra data after the gzip stream"),
+    "the same twice": (WHOLE * 2, "there is extra data after the gzip stream"),
+    "a wrong CRC": (WHOLE[:-8] + bytes(4) + WHOLE[-4:], "the gzip stream is corrupt within .*"),
+    "a wrong length": (WHOLE[:-4] + bytes(4), "the gzip stream is corrupt within .*"),
     "gzip of nothing": (
         gzip.compress(b""),
-        "its gzip stream is whole, but the tar ends before the first member",
+        "the gzip stream is complete, but the tar ends before the first member",
     ),
     # the members
-    "no meta.json": (only("state.bin"), "it has state.bin where meta.json belongs"),
-    "no state.bin": (only("meta.json", "SHA256SUMS"), "it has SHA256SUMS where state.bin belongs"),
+    "no meta.json": (only("state.bin"), "the archive has state.bin where meta.json belongs"),
+    "no state.bin": (only("meta.json", "SHA256SUMS"), "the archive has SHA256SUMS where state.bin belongs"),
     "no sums": (
         only("meta.json", "state.bin", "SHA256SUMS.sealed"),
-        "it has SHA256SUMS.sealed where SHA256SUMS belongs",
+        "the archive has SHA256SUMS.sealed where SHA256SUMS belongs",
     ),
-    "no sealed sums": (only("meta.json", "state.bin", "SHA256SUMS"), "it has no SHA256SUMS.sealed"),
-    "no members": (archive_of([]), "it has no meta.json"),
-    "meta.json twice": (only("meta.json", "meta.json"), "it has meta.json twice"),
-    "state.bin twice": (only("meta.json", "state.bin", "state.bin"), "it has state.bin twice"),
-    "sealed sums twice": (only(*RIGHT, "SHA256SUMS.sealed"), "it has SHA256SUMS.sealed twice"),
+    "no sealed sums": (only("meta.json", "state.bin", "SHA256SUMS"), "the archive has no SHA256SUMS.sealed"),
+    "no members": (archive_of([]), "the archive has no meta.json"),
+    "meta.json twice": (only("meta.json", "meta.json"), "the archive has meta.json twice"),
+    "state.bin twice": (only("meta.json", "state.bin", "state.bin"), "the archive has state.bin twice"),
+    "sealed sums twice": (only(*RIGHT, "SHA256SUMS.sealed"), "the archive has SHA256SUMS.sealed twice"),
     "another order": (
         only("meta.json", "SHA256SUMS", "state.bin", "SHA256SUMS.sealed"),
-        "it has SHA256SUMS where state.bin belongs",
+        "the archive has SHA256SUMS where state.bin belongs",
     ),
-    "a member more": (only(*RIGHT, "notes"), "it has a member that does not belong to a snapshot: 'notes'"),
-    "a member before": (only("notes", *RIGHT), "it has a member that does not belong to a snapshot: 'notes'"),
+    "a member more": (only(*RIGHT, "notes"), "the archive contains an unexpected file: 'notes'"),
+    "a member before": (only("notes", *RIGHT), "the archive contains an unexpected file: 'notes'"),
     "a member in a folder": (
         only("./meta.json"),
-        "it has a member that does not belong to a snapshot: './meta.json'",
+        "the archive contains an unexpected file: './meta.json'",
     ),
     # what they say
     "a wrong digest of meta.json": (
@@ -100,16 +100,16 @@ WRONG: dict[str, tuple[bytes, str]] = {
     ),
     "an empty line": (
         changed(sums=sums(META_LINE, "", STATE_LINE)),
-        "SHA256SUMS has a line that is no digest and name",
+        "SHA256SUMS has a malformed line",
     ),
     "a digest in capitals": (
         changed(sums=sums(META_LINE.upper(), STATE_LINE)),
-        "SHA256SUMS has a line that is no digest and name",
+        "SHA256SUMS has a malformed line",
     ),
-    "a short digest": (changed(sums=sums(META_LINE[1:])), "SHA256SUMS has a line that is no digest and name"),
+    "a short digest": (changed(sums=sums(META_LINE[1:])), "SHA256SUMS has a malformed line"),
     "no last line end": (
         changed(sums=sums(META_LINE, STATE_LINE, end="")),
-        "SHA256SUMS does not end with a line end",
+        "SHA256SUMS does not end with a newline",
     ),
     "no sums in SHA256SUMS": (changed(sums=b""), "SHA256SUMS has 0 bytes, not 1 to 65,536"),
     "too many sums": (changed(sums=b"\n" * 65_537), "SHA256SUMS has 65,537 bytes, not 1 to 65,536"),
@@ -120,38 +120,38 @@ WRONG: dict[str, tuple[bytes, str]] = {
     ),
     "Size one too small": (
         changed(meta=build_meta(size=len(STATE) - 1, index=1, term=1)),
-        f"meta.json says that state.bin has {len(STATE) - 1:,} bytes, the tar header {len(STATE):,}",
+        f"meta.json says that state.bin has {len(STATE) - 1:,} bytes, but the tar header says {len(STATE):,}",
     ),
     "Size one too large": (
         changed(meta=build_meta(size=len(STATE) + 1, index=1, term=1)),
-        f"meta.json says that state.bin has {len(STATE) + 1:,} bytes, the tar header {len(STATE):,}",
+        f"meta.json says that state.bin has {len(STATE) + 1:,} bytes, but the tar header says {len(STATE):,}",
     ),
-    "a meta.json that is no JSON": (changed(meta=b"Version: 1"), "meta.json does not decode: .*"),
+    "a meta.json that is no JSON": (changed(meta=b"Version: 1"), "meta.json is invalid: .*"),
     "a meta.json with a BOM": (
         changed(meta=b"\xef\xbb\xbf" + RIGHT["meta.json"]),
-        "meta.json does not decode: .*",
+        "meta.json is invalid: .*",
     ),
     "a meta.json of other types": (
         changed(meta=RIGHT["meta.json"].replace(b'"Index":7', b'"Index":"7"')),
-        r"meta.json does not decode: .* `\$\.Index`",
+        "meta.json is invalid: .* `\\$\\.Index`",
     ),
     "a meta.json with a negative size": (
         changed(meta=RIGHT["meta.json"].replace(b'"Size":', b'"Size":-')),
-        r"meta.json does not decode: .* `\$\.Size`",
+        "meta.json is invalid: .* `\\$\\.Size`",
     ),
     "a meta.json with a number beyond 63 bits": (
         changed(meta=RIGHT["meta.json"].replace(b'"Index":7', b'"Index":9223372036854775808')),
-        r"meta.json does not decode: .* `\$\.Index`",
+        "meta.json is invalid: .* `\\$\\.Index`",
     ),
     "a meta.json without a size": (changed(meta=b'{"Version":1,"ID":"a","Index":1,"Term":1}'), ".*`Size`"),
     "a meta.json nested without end": (
         changed(meta=b'{"New":' + b"[" * 100_000),
-        "meta.json does not decode: .*",
+        "meta.json is invalid: .*",
     ),
-    "a meta.json that is no UTF-8": (changed(meta=b'{"ID":"\xff"}'), "meta.json does not decode: .*"),
+    "a meta.json that is no UTF-8": (changed(meta=b'{"ID":"\xff"}'), "meta.json is invalid: .*"),
     "a meta.json with more after it": (
         changed(meta=RIGHT["meta.json"] + b"{}"),
-        "meta.json does not decode: .*",
+        "meta.json is invalid: .*",
     ),
     "an empty meta.json": (changed(meta=b""), "meta.json has 0 bytes, not 1 to 1,048,576"),
     "a meta.json that is too large": (
@@ -178,9 +178,9 @@ def test_late_bytes(more: bytes) -> None:
     reader.feed(WHOLE)
     reader.feed(b"")
     contents = reader.finish()
-    with pytest.raises(ArchiveError, match="bytes follow the end of its gzip stream"):
+    with pytest.raises(ArchiveError, match="there is extra data after the gzip stream"):
         reader.feed(more)
-    with pytest.raises(ArchiveError, match="bytes follow the end of its gzip stream"):
+    with pytest.raises(ArchiveError, match="there is extra data after the gzip stream"):
         reader.finish()
     assert contents == prove(WHOLE)
 

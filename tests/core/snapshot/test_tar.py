@@ -62,18 +62,18 @@ WRONG: dict[str, tuple[bytes, str]] = {
         patched(148, b"what? \0 ", checksum=False),
         "the tar header .* a wrong checksum",
     ),
-    "no magic": (patched(257, bytes(8)), "the tar header before the first member is not of the ustar format"),
+    "no magic": (patched(257, bytes(8)), "the tar header before the first member is not in ustar format"),
     "a size that is no number": (
         patched(124, b"99999999999"),
-        "a tar header has a size that is no number in range",
+        "a tar header has an invalid size",
     ),
     "a negative binary size": (
         patched(124, b"\xff" * 12),
-        "a tar header has a size that is no number in range",
+        "a tar header has an invalid size",
     ),
     "an endless binary size": (
         patched(124, b"\x80\0\0\0" + b"\xff" * 8),
-        "a tar header has a size that is no number in range",
+        "a tar header has an invalid size",
     ),
     "a name with a prefix": (patched(345, b"folder"), "a tar header has bytes where zeros belong"),
     "something behind a name": (patched(20, b"x"), "a tar header has bytes where zeros belong"),
@@ -85,31 +85,43 @@ WRONG: dict[str, tuple[bytes, str]] = {
         with_tar(TAR[: BLOCK + META_SIZE] + b"x" + TAR[BLOCK + META_SIZE + 1 :] + END),
         "the padding after meta.json is not zeros",
     ),
-    "no end": (with_tar(TAR), "its gzip stream is whole, but the tar ends after SHA256SUMS.sealed"),
+    "no end": (with_tar(TAR), "the gzip stream is complete, but the tar ends after SHA256SUMS.sealed"),
     "half an end": (
         with_tar(TAR + END[:BLOCK]),
-        "its gzip stream is whole, but the tar ends inside its end blocks",
+        "the gzip stream is complete, but the tar ends inside its end blocks",
     ),
     "an end block and a byte": (
         with_tar(TAR + END[: BLOCK + 1]),
-        "its gzip stream is whole, but the tar ends inside its end blocks",
+        "the gzip stream is complete, but the tar ends inside its end blocks",
     ),
-    "a member cut off": (with_tar(TAR[:1600]), "its gzip stream is whole, but the tar ends inside state.bin"),
-    "a block and a half at the end": (with_tar(TAR + END + bytes(1)), "it does not end at a whole block"),
-    "one end block and more": (with_tar(TAR + END[:BLOCK] + TAR), "it goes on after its end block"),
-    "more after the end": (with_tar(TAR + END + TAR), "it goes on after its end block"),
-    "a byte after the end": (with_tar(TAR + END + bytes(511) + b"x"), "it goes on after its end block"),
+    "a member cut off": (
+        with_tar(TAR[:1600]),
+        "the gzip stream is complete, but the tar ends inside state.bin",
+    ),
+    "a block and a half at the end": (
+        with_tar(TAR + END + bytes(1)),
+        "the tar does not end at a block boundary",
+    ),
+    "one end block and more": (with_tar(TAR + END[:BLOCK] + TAR), "the tar has data after its end block"),
+    "more after the end": (with_tar(TAR + END + TAR), "the tar has data after its end block"),
+    "a byte after the end": (with_tar(TAR + END + bytes(511) + b"x"), "the tar has data after its end block"),
     "endless zeros": (
         with_tar(TAR + bytes((1 << 20) + BLOCK)),
         "more than 1,048,576 zeros follow the last member",
     ),
     "a PAX size that lies": (
         with_tar(pax(pax_record("size", str(META_SIZE + BLOCK))) + rest_after("meta.json")),
-        "meta.json does not decode: .*",
+        "meta.json is invalid: .*",
     ),
-    "a PAX size that is no number": (with_tar(pax(pax_record("size", "-1"))), "a PAX header has a size .*"),
-    "an endless PAX size": (with_tar(pax(pax_record("size", str(1 << 63)))), "a PAX header has a size .*"),
-    "two PAX sizes": (with_tar(pax(pax_record("size", "1") * 2)), "a PAX header has a size .*"),
+    "a PAX size that is no number": (
+        with_tar(pax(pax_record("size", "-1"))),
+        "a PAX header has an invalid size",
+    ),
+    "an endless PAX size": (
+        with_tar(pax(pax_record("size", str(1 << 63)))),
+        "a PAX header has an invalid size",
+    ),
+    "two PAX sizes": (with_tar(pax(pax_record("size", "1") * 2)), "a PAX header has an invalid size"),
     "a PAX name": (
         with_tar(pax(pax_record("path", "x"))),
         "a PAX header sets 'path', which no snapshot needs",
@@ -118,10 +130,10 @@ WRONG: dict[str, tuple[bytes, str]] = {
         with_tar(pax(pax_record("GNU.sparse.major", "1"))),
         "a PAX header sets 'GNU.sparse.major', .*",
     ),
-    "a PAX record too long": (with_tar(pax(b"99 size=1\n")), "a PAX header has a record of a wrong length"),
+    "a PAX record too long": (with_tar(pax(b"99 size=1\n")), "a PAX header has a record with a wrong length"),
     "a PAX record of no length": (
         with_tar(pax(b"0 size=1\n")),
-        "a PAX header has a record of a wrong length",
+        "a PAX header has a record with a wrong length",
     ),
     "a PAX record without end": (with_tar(pax(b"9 size=1\0")), "a PAX header has a record that is no .*"),
     "a PAX record without value": (with_tar(pax(b"8 size1\n")), "a PAX header has a record that is no .*"),
@@ -205,6 +217,6 @@ def test_what_is_wrong_is_noticed_as_soon_as_it_passes() -> None:
     reader = TarReader(SnapshotMembers(InventoryReader()))
     reader.feed(b"".join(tar_member("meta.json", meta)))
     with pytest.raises(
-        ArchiveError, match=r"says that state\.bin has 100 bytes, the tar header 9,663,676,416"
+        ArchiveError, match="says that state\\.bin has 100 bytes, but the tar header says 9,663,676,416"
     ):
         reader.feed(tar_header("state.bin", 9 << 30))

@@ -116,7 +116,7 @@ def test_the_marker_shows_a_restore_although_clients_rewrite_much_at_once():
     site.write(hot)
     site.cluster.on_look = lambda _look: site.write(hot)
     (doubt,) = site.restore(-1).warnings
-    assert "30 changed and 0 disappeared since" in doubt
+    assert "30 of the backup's records have changed and 0 have disappeared" in doubt
     with pytest.raises(RestoreUnknownError):
         site.ask(-1)
 

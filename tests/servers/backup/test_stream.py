@@ -78,7 +78,7 @@ def test_stalled_stream_is_given_up(
     proxy.set(CallFault(CallFaultKind.STALL, Call.SNAPSHOT, at=0.9, times=None))
     for name, ended in back_up(site, full_openbao, proxy, places, stall_seconds=STALL).items():
         message = assert_failed(ended, 4, "SnapshotStalled")
-        assert f"no byte for {STALL:g} s" in message
+        assert f"no data for {STALL:g} s" in message
         assert ended.result["tries"] == 3
         assert 3 * STALL < ended.seconds < 3 * 60
         assert_untouched(places[name])

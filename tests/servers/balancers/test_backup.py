@@ -129,18 +129,18 @@ def test_other_proxies(openbao, cluster_of, shell_of, authority, tmp_path) -> No
         shell.back_up_newest(f"{nginx.urls['below']}/team/vault/")
         ended = shell.run("backup", f"{nginx.urls['below']}/team", more=("--wait", "0s"))
         assert (ended.code, ended.json["reason"]) == (3, "WrongAddress")
-        assert "no API below the path /team" in ended.err
+        assert "no API under the path /team" in ended.err
 
         shell.back_up_newest(nginx.urls["limited"])
         assert shell.back_up_newest(nginx.urls["limited_by_503"])["leaderCheck"]["index"]
 
         for site in ("dropped", "failing"):
-            assert "sys/leader fails" in shell.back_up_newest(nginx.urls[site])["leaderCheck"]["problem"]
+            assert "sys/leader failed" in shell.back_up_newest(nginx.urls[site])["leaderCheck"]["problem"]
 
         receipt = shell.back_up_newest(nginx.urls["hidden"])
-        assert receipt["leaderCheck"] == {"index": None, "problem": "sys/leader answers 403"}
+        assert receipt["leaderCheck"] == {"index": None, "problem": "sys/leader returned 403"}
         warnings = shell.run("backup", nginx.urls["hidden"]).json["warnings"]
-        assert any("the leader's Raft index could not be learned" in warning for warning in warnings)
+        assert any("could not read the leader's Raft index" in warning for warning in warnings)
 
         stored = shell.stored()
         ended = shell.run("backup", nginx.urls[ROUND_ROBIN])

@@ -26,4 +26,4 @@ def test_a_quota(name: str, cluster_of, shell_of) -> None:
             every=0.2,
         )
     assert (ended.code, ended.json["tries"]) == (0, 1), ended.err
-    assert "a rate limit refuses a request" in ended.err
+    assert "a rate limit rejected a request" in ended.err

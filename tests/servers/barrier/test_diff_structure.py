@@ -139,7 +139,7 @@ def test_every_loss_is_named(server):
     assert server.changes(old, new) == expected
     table = server.diff(old, new)
     assert all(path in table for path in expected)
-    assert "the users (2 before, 1 after); not compared one by one" in table
+    assert "the users (2 before, 1 after); not compared individually" in table
     keys = Keys(unseal_keys=server.keys)
     by_api = open_snapshot(old, keys).diff(open_snapshot(new, keys))
     assert {row.path: (row.change, row.kind) for row in by_api} == expected

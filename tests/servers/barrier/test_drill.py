@@ -63,7 +63,7 @@ def test_a_backup_answers(filled: Filled, capfd: pytest.CaptureFixture[str]) -> 
     assert result["level"] == "Answered"
     assert result["canaries"] == [canary.partition("=")[0] for canary in canaries]
     assert result["recordsHeld"] >= result["records"] - 5
-    assert result["notChecked"] == ["the sealed namespace tenant/: give its keys with --namespace-keys"]
+    assert result["notChecked"] == ["the sealed namespace tenant/: pass its keys with --namespace-keys"]
     assert not [key for key in (*filled.keys, filled.root_token) if key in shown.out + shown.err]
 
 

@@ -215,7 +215,7 @@ def test_namespaces(past: Past, history: History) -> None:
         assert (code, "nothing is mounted there" in err) == (1, True)
         return
     assert lines(past, out) == ["0 found team/sub/secret/app 2", "3 vanished team/sub/secret/app 2"]
-    assert "the sealed namespace tenant/ is left out" in history("/")[2]
+    assert "the sealed namespace tenant/ is skipped" in history("/")[2]
     code, _, err = history("tenant/secret/app")
     assert (code, "may be in the 2 backups that could not be opened" in err) == (1, True)
 
@@ -261,10 +261,10 @@ def test_a_gap_widens_the_time(past: Past, history: History, tmp_path: Path, fau
 @pytest.mark.parametrize(
     ("arguments", "keys", "code", "said"),
     [
-        (("kv/app/none",), ("old", "new"), 1, "it is not in the 5 opened backups"),
+        (("kv/app/none",), ("old", "new"), 1, "the path is not in the 5 opened backups"),
         (("kv/data/app/db",), ("old", "new"), 1, "as for kv get: kv/app/db"),
-        (("auth/token/roles",), ("old", "new"), 1, "is token, and that type has no history"),
-        (("kv", "--until", "2001-01-01"), ("new",), 5, "none of its 5 backups is selected"),
+        (("auth/token/roles",), ("old", "new"), 1, "is of type token, which has no history"),
+        (("kv", "--until", "2001-01-01"), ("new",), 5, "none of the 5 backups matches the selection"),
         (("kv",), ("missing",), 1, "missing"),
     ],
 )

@@ -46,9 +46,7 @@ def test_check_names_what_is_missing(strict: RaftCluster, site: Site, in_folder:
     site.describe("none", strict, in_folder.target(site))
     checked = site.run("check", "none")
     assert checked.code == 3, checked.out
-    assert (
-        "asks for a client certificate, and none is configured: name one (clientCertSecretRef" in checked.out
-    )
+    assert "requires a client certificate, but none is configured: set clientCertSecretRef" in checked.out
 
 
 def test_by_the_variables(strict: RaftCluster, shown: Certificate, site: Site) -> None:

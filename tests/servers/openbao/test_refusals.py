@@ -184,7 +184,7 @@ def test_secret_ids(client: Client) -> None:
     assert client.read(bao) > 1000
     error = client.refusal(bao)
     assert isinstance(error, LoginError)
-    assert "make a new secret id" in error.hint
+    assert "create a new secret id" in error.hint
     assert once not in error.message
     wrapped = client.open(AuthMethod.APPROLE, role_id=role.role_id, secret_id="s.CAESIHwrappedwrapped")
     assert "bao unwrap" in client.refusal(wrapped).hint
@@ -197,7 +197,7 @@ def test_a_user_who_is_locked_out(client: Client) -> None:
         error = client.refusal(client.open(AuthMethod.USERPASS, username="locked", password="wrong"))
     error = client.refusal(client.open(AuthMethod.USERPASS, username="locked", password="right"))
     assert isinstance(error, LoginError)
-    assert "locks a user out" in error.hint
+    assert "locked the user out" in error.hint
 
 
 def test_only_standbys(openbao_cluster: RaftCluster, tmp_path: Path) -> None:
@@ -212,11 +212,11 @@ def test_only_standbys(openbao_cluster: RaftCluster, tmp_path: Path) -> None:
 def test_wrong_protocols(openbao: RaftCluster, client: Client, tmp_path: Path) -> None:
     """Each is named, and none is waited for."""
     client.addresses = (openbao.addresses[0].replace("https", "http"),)
-    with pytest.raises(ServerAddressError, match="must begin with https://"):
+    with pytest.raises(ServerAddressError, match="begin the address with https://"):
         client.open(token="s.any").find_leader()
     with RaftCluster(tmp_path / "plain", program(OPENBAO), tls=False) as plain:
         client.addresses = (plain.addresses[0].replace("http", "https"),)
-        with pytest.raises(ServerAddressError, match="must begin with http://") as caught:
+        with pytest.raises(ServerAddressError, match="begin the address with http://") as caught:
             client.open(token="s.any").find_leader()
         assert f'spec.connection with {{addresses: ["{plain.addresses[0]}"]}};' in caught.value.hint
     client.addresses, client.ca_file = tuple(openbao.addresses), ""

@@ -141,7 +141,7 @@ def test_the_commands_for_client_certificates(printed: Printed, tmp_path: Path, 
     show(authority.issue("another", ()))
     ended = printed.back_up()
     assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
-    assert "check that a role of the method trusts the certificate" in ended.err
+    assert "check that a role of the auth method trusts the certificate" in ended.err
     (printed.site.secrets / "login" / "tls.key").unlink()
     ended = printed.back_up()
     assert ended.code == 1

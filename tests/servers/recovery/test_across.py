@@ -43,7 +43,7 @@ def test_no_role_is_written_without_a_field_that_is_set(site, other):
     site.ask("PUT", "auth/people/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
     site.ask("PUT", "auth/people/role/plain", JWT_ROLE)
     site.ask("PUT", "auth/people/role/strict", JWT_ROLE | {field: value})
-    expected = {"auth/people/role/strict": f"does not know {field}"}
+    expected = {"auth/people/role/strict": f"does not support {field}"}
     if is_openbao:
         site.ask("PUT", "auth/people/cel/role/own", {"cel_program": {"expression": "false"}})
         expected["auth/people/cel/role/own"] = "this server has no cel/role/"

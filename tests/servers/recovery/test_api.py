@@ -83,6 +83,6 @@ def test_a_change_after_the_plan_stays(accident: Accident) -> None:
             accident.ask("PUT", written, theirs)
             return True
 
-        with pytest.raises(BaoBackupError, match="somebody else wrote it meanwhile"):
+        with pytest.raises(BaoBackupError, match="another client wrote to it during the restore"):
             backup.restore(path, server, recursive=recursive, overwrite=True, confirm=meanwhile)
         assert accident.read(written).items() >= theirs.items()

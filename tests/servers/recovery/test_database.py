@@ -159,7 +159,7 @@ def test_an_overwritten_password_comes_back_only_when_named(db, postgres):
     assert logs_in(db, postgres, "creds/app")
 
     connect(db, "pg", max_connection_lifetime="1h")
-    assert "other max_connection_lifetime" in db.restore("db/", "-r", *JSON).notes["db/config/pg"]
+    assert "different max_connection_lifetime" in db.restore("db/", "-r", *JSON).notes["db/config/pg"]
     assert db.restore("db/config/pg").code == 0
     assert logs_in(db, postgres, "creds/app")
 
@@ -188,7 +188,7 @@ def test_a_refusal_stops_only_what_depends_on_it(db, postgres):
     causes = {
         "db/config/old": "cannot log in",
         "db/static-roles/dropped": "its user does not exist",
-        "db/static-roles/strong": "may not change that password",
+        "db/static-roles/strong": "is not allowed to change that password",
         "db/static-roles/unlisted": "allowed_roles",
     }
     assert (done.code, refused.keys()) == (1, causes.keys()), done.err

@@ -67,10 +67,10 @@ def test_a_kv_engine_comes_back_as_it_was(site):
     one = site.restore("apps/db", "--enable", "-o", "json")
     assert one.plan == {"apps/config": "changed", "apps/db": "overwrite"}
     assert (one.code, site.read("apps/config")["max_versions"]) == (0, 7)
-    assert "its auth method is token" in site.restore("auth/token/", *WHOLE).err
+    assert "the auth method is of type token" in site.restore("auth/token/", *WHOLE).err
     site.ask("DELETE", "sys/mounts/apps")
     site.ask("PUT", "sys/mounts/apps", {"type": "transit"})
-    assert "a mount of the type transit there" in site.restore("apps/", *WHOLE).err
+    assert "a mount of type transit at this path" in site.restore("apps/", *WHOLE).err
 
 
 def test_auth_methods_come_back_with_their_configuration(site):
@@ -204,7 +204,7 @@ def test_a_namespace_does_not_come_back_without_its_seal(site, tmp_path):
     site.enable("kv", 1, "bank/")
     site.back_up()
     delete_namespace(site, "sys/namespaces/bank")
-    assert "give --namespace-keys bank=FILE" in site.restore("bank/", *WHOLE).err
+    assert "pass --namespace-keys bank=FILE" in site.restore("bank/", *WHOLE).err
     refused = site.restore("bank/", *WHOLE, "--namespace-keys", f"bank={tmp_path}/bank")
-    assert (refused.code, "a seal of its own" in refused.err) == (1, True), refused.err
+    assert (refused.code, "had its own seal" in refused.err) == (1, True), refused.err
     assert site.read("sys/namespaces/bank") is None

@@ -48,7 +48,7 @@ def test_it_goes_on_after_each_write(accident: Accident) -> None:
 
         with accident.front(cut) as front:
             first = accident.restore("two/", "-r", to=front.url)
-            assert (first.code, "reading it back shows" in first.err) == ((0, False), (1, True))[last < 3]
+            assert (first.code, "reading it back confirms" in first.err) == ((0, False), (1, True))[last < 3]
             assert accident.restore("two/", "-r", to=front.url).code == 0
         assert len(sent) == len(set(sent)) == 3
         assert accident.secret("db") == ({"v": 1}, SETTINGS, 1)
@@ -71,7 +71,7 @@ def test_check_and_set_keeps_another_write(accident: Accident) -> None:
         answer = accident.restore("two/", "-r", "--overwrite", "-o", "json", to=front.url)
     result = json.loads(answer.out)
     assert (answer.code, result["written"], [each["path"] for each in result["refused"]]) == (1, 2, ["two/b"])
-    assert "two/b: somebody else wrote it meanwhile; 2 of 3 are written" in answer.err
+    assert "two/b: another client wrote to it during the restore; 2 of 3 were written" in answer.err
     assert accident.secret("b") == ({"v": "theirs"}, NO_SETTINGS, 1)
     assert accident.secret("c") == ({"v": "old"}, NO_SETTINGS | {"max_versions": 3}, 1)
 
@@ -144,5 +144,5 @@ def test_a_rate_limit_only_slows_it_down(accident: Accident) -> None:
     refusal = json_response(429, {"errors": ['request path "two/": rate limit quota exceeded']})
     with accident.front(lambda _, forward: forward() if next(numbers) % 3 else refusal) as front:
         answer = accident.restore("two/", "-r", to=front.url)
-    assert (answer.code, answer.err.count("a rate limit refuses")) == (0, 1)
+    assert (answer.code, answer.err.count("a rate limit rejected")) == (0, 1)
     assert [accident.secret(name) for name in names] == [({"v": name}, NO_SETTINGS, 1) for name in names]

@@ -265,7 +265,7 @@ def test_a_token_without_identity_permissions(company):
     company.site.use_token(METHOD_RIGHTS)
     done = company.restore(*WHOLE)
     assert (done.code, company.login("alice")) == (0, "reads"), done.err
-    assert "sso-all) is not restored: the token may not do that" in done.err
+    assert "sso-all) is not restored: permission denied" in done.err
 
     company.ask("DELETE", "sys/auth/sso")
     company.enable()
@@ -274,7 +274,7 @@ def test_a_token_without_identity_permissions(company):
     company.lose()
     refused = company.restore(*WHOLE)
     assert (refused.code, refused.plan["auth/sso/role/staff"], company.has_role()) == (1, "left out", False)
-    losses = [text for text in json.loads(refused.out)["warnings"] if "would get in" in text]
+    losses = [text for text in json.loads(refused.out)["warnings"] if "could log in" in text]
     assert sorted(text.split()[1] for text in losses) == ["dan", "mallory", "root", "the"]
     assert all("it needs list on identity/entity-alias/id" in text for text in losses)
     assert ALLOW in refused.err.splitlines()[-1]
@@ -307,7 +307,7 @@ def test_entities_are_never_merged(company):
     company.ask("PUT", f"identity/entity/id/{new}", {"name": "sso-mallory", "disabled": True})
     done = company.restore(*WHOLE)
     assert (done.code, company.logins()) == (0, RESTRICTED), done.err
-    assert "2 aliases are not bound again" in done.err
+    assert "2 aliases are not rebound" in done.err
 
 
 def test_a_method_that_is_disabled_twice(company):
@@ -324,7 +324,7 @@ def test_a_method_that_is_disabled_twice(company):
     failed = company.restore(*WHOLE)
     assert (failed.code, {*failed.plan.values()}) == (1, {"unchanged"}), failed.err
     for lost in ("being disabled", "the MFA rule sso-later"):
-        assert f"would get in without {lost}: it is tied to {second}" in failed.err
+        assert f"could log in without {lost}: it refers to {second}" in failed.err
     assert ALLOW in failed.err.splitlines()[-1]
     assert company.restore(*WHOLE, ALLOW).code == 0
 
@@ -341,7 +341,7 @@ def test_groups_rules_and_policies_that_were_deleted_with_the_method(company):
 
     refused = company.restore(*WHOLE)
     assert (refused.code, company.has_role()) == (1, False), refused.err
-    losses = [text for text in json.loads(refused.out)["warnings"] if "would get in" in text]
+    losses = [text for text in json.loads(refused.out)["warnings"] if "could log in" in text]
     assert sorted(text.split()[1] for text in losses) == ["alice", "dan", "root"]
 
 
@@ -371,13 +371,13 @@ def test_into_binds_only_a_method_that_trusts_the_same_issuer(company):
     into = ("auth/sso/role/staff", "--into", "auth/other/role/staff")
     foreign = company.restore(*into)
     assert (foreign.code, foreign.plan) == (1, {"auth/other/role/staff": "left out"})
-    assert "another configuration (other jwt_validation_pubkeys" in foreign.err
+    assert "a different configuration (different jwt_validation_pubkeys" in foreign.err
     assert "sso-all) does not apply to auth/other/" in foreign.err
 
     company.ask("PUT", "auth/other/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
     beside = company.restore(*into)
     assert (beside.code, company.has_role("other"), company.logins()) == (1, False, RESTRICTED)
-    assert "the members of temps (group sso-temps) would get in without the policy sso-no-prod" in beside.err
+    assert "the members of temps (group sso-temps) could log in without the policy sso-no-prod" in beside.err
     assert company.restore(*into, ALLOW).code == 0
     assert [company.login(name, "other") for name in ("alice", "mallory", "root")] == [
         "reads",
@@ -431,7 +431,7 @@ def test_in_a_namespace(site):
         delete_namespace(site, "sys/namespaces/firm")
         refused = company.restore("firm/", "-r", "--enable")
         assert (refused.code, company.has_role(), company.has_role("other")) == (1, False, False)
-        assert "everybody would get in without the MFA rule sso-other" in refused.err
+        assert "all users could log in without the MFA rule sso-other" in refused.err
         assert site.read("sys/quotas/rate-limit/sso-firm")["path"] == "firm/"
     finally:
         delete_namespace(site, "sys/namespaces/firm")
@@ -478,7 +478,7 @@ def test_a_backup_of_vault_in_a_new_openbao(company, cluster_of, tmp_path, capfd
         target.ask("DELETE", "sys/auth/sso")
         refused = target.site.restore(*arguments)
         assert (refused.code, target.has_role()) == (1, False)
-        assert refused.err.count("would get in without") == 4
+        assert refused.err.count("could log in without") == 4
         target.hire()
         done = target.site.restore(*arguments)
         assert (done.code, target.logins()) == (0, RESTRICTED), done.err

@@ -44,12 +44,12 @@ def test_a_reviewer_token_that_was_replaced_or_wiped(site):
         assert (kept.code, kept.plan["auth/pods/config"], reviewer()) == (0, "not compared", "e30.e30.bmV3")
         assert "e30.e30" not in kept.out + kept.err
         alone = site.run(printed_command(kept))
-        assert (alone.code, "replaces token_reviewer_jwt at the server" in alone.out) == (0, True), alone.err
+        assert (alone.code, "replaces token_reviewer_jwt on the server" in alone.out) == (0, True), alone.err
         assert reviewer() == "e30.e30.b2xk"
 
         site.ask("PUT", "auth/pods/config", config)
         wiped = site.restore("auth/pods/", *WHOLE)
-        assert wiped.notes["auth/pods/config"] == "other token_reviewer_jwt at the server"
+        assert wiped.notes["auth/pods/config"] == "different token_reviewer_jwt on the server"
         assert site.restore("auth/pods/config", "--enable").code == 0
         assert reviewer() == "e30.e30.b2xk"
 
@@ -94,4 +94,4 @@ def test_the_secret_of_an_oidc_client(site):
 
     refused = site.restore("auth/people/config", "--overwrite", "-o", "json")
     assert refused.code == 1
-    assert "cannot read its oidc_discovery_url" in json.loads(refused.out)["refused"][0]["note"]
+    assert "cannot fetch its oidc_discovery_url" in json.loads(refused.out)["refused"][0]["note"]

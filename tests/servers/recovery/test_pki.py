@@ -222,7 +222,7 @@ def test_a_new_ca_of_the_same_name_is_kept(ca):
     done = restore(ca, "ca/issuer/main", "--into", "ca/issuer/former")
 
     assert refused.code != 0
-    assert "another CA of this name" in refused.err
+    assert "a different CA with this name" in refused.err
     assert whole.code != 0
     assert done.code == 0, done.err
     issue(ca, "web").verify_directly_issued_by(new)
@@ -436,7 +436,7 @@ def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
     done = restore(ca, *WHOLE)
 
     assert done.code == 0, done.err
-    assert "this one puts it back" in done.err
+    assert "this restore resets it" in done.err
     assert ca.read("ca/config/crl") == before
     assert listed(ca, "main", authority) == serials
 
@@ -461,7 +461,7 @@ def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):
     else:
         role, crl = {"serial_number_source": "json"}, {"max_crl_entries": 500}
         put(ca, f"issuer/{root(ca, 'strict')}", {"leaf_not_after_behavior": "always_enforce_err"})
-        words = "does not know its value of leaf_not_after_behavior"
+        words = "does not support its leaf_not_after_behavior value"
     put(ca, "roles/limited", WEB | role)
     put(ca, "config/crl", crl | {"expiry": "48h"})
     ca.back_up()
@@ -470,7 +470,7 @@ def test_a_value_that_the_other_product_does_not_know_is_named(ca, other):
         done = restore(other, *WHOLE, "--enable")
         assert done.code == 1
         assert words in done.err
-        assert all(f"does not know {field}" in done.out + done.err for field in (*role, *crl))
+        assert all(f"does not support {field}" in done.out + done.err for field in (*role, *crl))
         assert other.read("ca/roles/limited") is None
 
     assert other.read("ca/config/crl")["expiry"] == "48h"

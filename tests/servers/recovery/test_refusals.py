@@ -47,7 +47,7 @@ def test_a_write_that_is_accepted_and_not_stored(site):
             ("empty/", "-r", "--enable"),
         ):
             done = site.restore(*arguments, to=front.url)
-            words = "stored it with other cas_required" if "two/limits" in arguments else "it is not there"
+            words = "stored it with different cas_required" if "two/limits" in arguments else "it is missing"
             assert (done.code, words in done.err) == (1, True), done.err
 
 

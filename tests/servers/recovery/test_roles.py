@@ -105,10 +105,10 @@ def test_refusals(site):
             item = Item(name, fields | changed)
             return roles.write(item, roles.look(item))
 
-        assert write("a") == "another role has its role id"
-        assert "this server does not know unknown" in write("b", role_id="id-b", unknown=True)
+        assert write("a") == "another role already has this role id"
+        assert "this server does not support unknown" in write("b", role_id="id-b", unknown=True)
         assert roles.read("b") is None
-        assert write("d", role_id="id-d", token_ttl="1m") == "the server has stored it with other token_ttl"
+        assert write("d", role_id="id-d", token_ttl="1m") == "the server stored it with different token_ttl"
         assert "cannot be negative" in write("c", role_id="id-c", secret_id_num_uses=-1)
 
 
@@ -130,7 +130,7 @@ def test_approles_come_back_and_log_in(site):
     assert done.code == 0, done.err
     actions = {"web": "create", "changed": "changed", "same": "unchanged", "newer": "only on server"}
     assert done.plan == {f"auth/apps/role/{name}": action for name, action in actions.items()}
-    assert "secret ids are not restorable" in done.out
+    assert "secret ids cannot be restored" in done.out
     assert role_id not in done.out + done.err
     assert site.read("auth/apps/role/web") == before
     assert site.read("auth/apps/role/changed")["token_policies"] == ["other"]
@@ -145,10 +145,10 @@ def test_a_destination_that_does_not_fit(site):
     site.ask("PUT", "sys/auth/people", {"type": "jwt"})
     site.back_up()
     for into, why in {
-        "auth/people/role/web": "auth/people/ is of the type jwt",
+        "auth/people/role/web": "auth/people/ is of type jwt",
         "auth/none/role/web": "there is no auth method",
-        "auth/apps/role": "it is not the path of roles",
-        "secret/web": "a role can only be restored below auth/",
+        "auth/apps/role": "does not keep its roles at that path",
+        "secret/web": "a role can only be restored under auth/",
     }.items():
         done = site.restore("auth/apps/role/web", "--into", into)
         assert (done.code != 0, why in done.err) == (True, True), done.err

@@ -80,11 +80,11 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     login = site.ask("PUT", "auth/rescue/login/ada", {"password": "hunter2"})
     site.token.write_text(login["auth"]["client_token"])
 
-    assert "restore /: it names a namespace" in site.restore("/").err
+    assert "restore /: the path is a namespace" in site.restore("/").err
     assert "nothing is mounted there" in site.restore("", "-r", "--enable").err
     assert site.restore("/", "-r", "--dry-run", "-o", "json").plan["kv/"] == "left out"
     risky = site.restore(*WHOLE, *binary, "--overwrite", "--dry-run")
-    assert "the token of this restore has the policy sys/policies/acl/admin" in risky.err
+    assert "this restore's token has the policy sys/policies/acl/admin" in risky.err
     assert "the policy sys/policies/acl/app" not in risky.err
     done = site.restore(*WHOLE, *binary)
 
@@ -99,7 +99,7 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     assert "logins get this policy" in done.notes["sys/policies/acl/default"]
     [warning] = (text for text in json.loads(done.out)["warnings"] if text.startswith("not restored"))
     assert "root namespace: the audit devices; the token roles; the tuning of auth/token/." in warning
-    assert "the token of this restore" not in done.err
+    assert "this restore's token" not in done.err
 
 
 def test_openbao_comes_back_with_its_namespaces(new_site):
@@ -125,11 +125,11 @@ def test_openbao_comes_back_with_its_namespaces(new_site):
     admin = site.ask("PUT", "shop/auth/token/create", {"policies": "app"})["auth"]["client_token"]
     site.token.write_text(admin)
     risky = site.restore("shop/sys/policies/acl/app")
-    assert "the token of this restore has the policy shop/sys/policies/acl/app" in risky.out + risky.err
+    assert "this restore's token has the policy shop/sys/policies/acl/app" in risky.out + risky.err
 
     vault = new_site(VAULT)
     vault.snapshot, vault.keys = site.snapshot, site.keys
     moved = vault.restore(*WHOLE, *binary)
     assert (moved.code, moved.plan["shop/"]) == (1, "left out"), moved.err
-    assert "this server has no namespaces" in moved.notes["shop/"]
+    assert "this server does not support namespaces" in moved.notes["shop/"]
     assert_application_works(vault, ciphertexts[""])

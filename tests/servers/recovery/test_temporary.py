@@ -53,7 +53,7 @@ def test_an_application_gets_no_new_key(site, config):
     with site.front(application) as front:
         site.ask("DELETE", "sys/mounts/cards")
         plan = site.restore(*WHOLE, "--dry-run", *JSON)
-        assert "open to clients for a moment" in json.loads(plan.out)["warnings"][0]
+        assert "briefly open to clients" in json.loads(plan.out)["warnings"][0]
         assert site.status("LIST", "cubbyhole/bao-backup") == 404
         done = site.restore(*WHOLE, to=front.url)
         assert done.code == 0, done.err
@@ -88,10 +88,10 @@ def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
         assert running[0].returncode != 0, said
         if last in (3, 5):
             assert is_closed(site)
-        assert ("disable_upsert is still on" in said) == (sign == signal.SIGINT), said
+        assert ("disable_upsert is still enabled" in said) == (sign == signal.SIGINT), said
         again = site.restore(*WHOLE)
         assert again.code == 0, again.err
-        assert ("an interrupted restore has left disable_upsert on" in again.err) == (last in (3, 5))
+        assert ("an interrupted restore left disable_upsert enabled" in again.err) == (last in (3, 5))
         assert_restored(site, old)
 
 
@@ -108,7 +108,7 @@ def test_it_stays_on_while_a_key_is_missing(site):
 
     with site.front(fail) as front:
         failed = site.restore(*WHOLE, to=front.url)
-    assert (failed.code, "disable_upsert is still on" in failed.err) == (1, True), failed.err
+    assert (failed.code, "disable_upsert is still enabled" in failed.err) == (1, True), failed.err
     assert site.restore("cards/keys/a").code == 0
     site.use_token(RIGHTS)
     other = site.restore("cards/", "-r")

@@ -80,7 +80,7 @@ def test_a_disabled_engine_comes_back(site):
     ]
     assert (done.code, done.plan) == (0, dict.fromkeys(paths, "create")), done.err
     assert "bao-backup accept" in done.err
-    assert "1 record cannot come back: the engine makes a new wrapping key" in done.err
+    assert "1 record cannot be restored: the engine creates a new wrapping key" in done.err
     for name in keys:
         after = site.read(f"cards/keys/{name}")
         assert after.pop("restore_info")
@@ -132,7 +132,7 @@ def test_another_key_of_the_same_second(site):
     site.use_token(RIGHTS | {"cards/verify/*": ["update"]})
     plan = site.restore("cards/keys/", "-r", "--dry-run", *JSON)
     assert plan.plan["cards/keys/anew"] == "changed"
-    assert "another key of this name" in plan.notes["cards/keys/anew"]
+    assert "a different key with this name" in plan.notes["cards/keys/anew"]
     assert [plan.plan[f"cards/keys/{name}"] for name in same] == ["unchanged"] * 3, plan.notes
     assert "not known" not in plan.out
     site.use_token(RIGHTS)
@@ -162,19 +162,19 @@ def test_a_key_is_never_replaced(site):
     assert "--overwrite" not in plan.err
     for arguments in (("cards/keys/anew",), ("cards/", "-r"), ("cards/", "-r", "--overwrite")):
         refused = site.restore(*arguments)
-        assert (refused.code, "another key of this name" in refused.err) == (1, True), refused.err
-    advice = re.search(r"beside it, restore (\S+ --into [\w/-]+)", refused.err)[1]
+        assert (refused.code, "a different key with this name" in refused.err) == (1, True), refused.err
+    advice = re.search("under another name, restore (\\S+ --into [\\w/-]+)", refused.err)[1]
     assert site.restore(*advice.split()).code == 0
     assert decrypts(site, "lost", old["lost"])
     assert decrypts(site, "anew", new)
     assert decrypts(site, "anew-restored", old["anew"])
 
     for arguments, why in {
-        "cards/keys/none": "the backup has nothing there",
-        "cards/keys": "it names a folder",
-        "cards/keys/lost -r": "it is no folder",
-        "cards/encrypt/lost": "restorable in this engine: keys/NAME",
-        "cards/keys/lost --into cards/lost": "write --into cards/keys/NAME",
+        "cards/keys/none": "the backup has nothing at this path",
+        "cards/keys": "the path is a folder",
+        "cards/keys/lost -r": "the path is not a folder",
+        "cards/encrypt/lost": "in this engine, you can restore: keys/NAME",
+        "cards/keys/lost --into cards/lost": "use --into cards/keys/NAME",
         "cards/keys/lost --version 1": "only KV secrets have versions",
         "cards/keys/lost --into cards/keys/a --enable": "the backup's own paths",
     }.items():
@@ -230,6 +230,6 @@ def test_an_ml_dsa_key_needs_an_empty_cache(site):
 
     done = site.restore("cards/keys/quantum")
 
-    assert (done.code, "cards/cache-config: write the same size" in done.err) == (0, True), done.err
+    assert (done.code, "cards/cache-config: write the current size" in done.err) == (0, True), done.err
     site.ask("PUT", "cards/cache-config", site.read("cards/cache-config"))
     assert site.status("PUT", "cards/sign/quantum", {"input": TEXT}) == 200

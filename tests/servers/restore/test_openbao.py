@@ -160,7 +160,7 @@ def test_a_standby_restores_nothing(site: Site) -> None:
     site.write("new")
     site.log_in()
     standby = site.target.standbys()[0]
-    with pytest.raises(LeaderLostError, match="only standbys answer there"):
+    with pytest.raises(LeaderLostError, match="only standbys respond at that address"):
         site.bao.restore(Leader(address=standby.url), pieces(archive), len(archive), force=False)
     assert site.knows_login()
     assert site.read() == "new"

@@ -190,7 +190,7 @@ def test_a_standby_of_vault_redirects_to_an_address_that_was_not_given(
     auth = desk.prepare(LOGINS["approle"])
     given = (desk.cluster.leader().url,)
     desk.accepted = lambda: _step_down_when_restored(desk, *given)
-    why = r"although the server has settled .* read the snapshot of .* 307 Temporary Redirect"
+    why = "although the server has settled .* take a snapshot of .* 307 Temporary Redirect"
     with pytest.raises(RestoreUnknownError, match=why):
         desk.restore(auth, addresses=given)
     assert desk.data() == "old"

@@ -169,7 +169,9 @@ def test_neighbouring_backups(desk_of, name):
     desk.key = restored
     for number in range(30):
         cluster.ask("POST", f"near/{number}", {"a": "d"})
-    with pytest.raises(RestoreUnknownError, match="so much differs that it may be another backup's"):
+    with pytest.raises(
+        RestoreUnknownError, match="so much differs that the data may come from another backup"
+    ):
         desk.find_out(auth)
 
 

@@ -60,7 +60,7 @@ class Retries:
                 return False
             self._connection.close()
             who = "a rate limit" if limited else "a proxy"
-            self._connection.pause(pause, f"{who} refuses a request to {self._connection.place}")
+            self._connection.pause(pause, f"{who} rejected a request to {self._connection.place}")
             self._waited += pause
             return True
         if self._health or self._attempts >= NODES_BEHIND_AN_ADDRESS:
@@ -117,7 +117,7 @@ def connect_to_leader(connection: ServerConnection) -> None:
             return
         connection.close()
     doing = f"connect to the leader at {connection.place}"
-    raise LeaderLostError(doing, "only standbys answer there", hint=BALANCER)
+    raise LeaderLostError(doing, "only standbys respond at that address", hint=BALANCER)
 
 
 def exchange(

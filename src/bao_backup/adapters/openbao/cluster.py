@@ -52,7 +52,9 @@ from bao_backup.core.snapshot.contents import Seal
 
 
 def _prove_nothing(auth: Auth) -> NoReturn:
-    raise InternalError(f"log in by {auth.method}", "nothing here knows the identity of this machine")
+    raise InternalError(
+        f"log in with {auth.method}", "no source for this machine's cloud identity is available"
+    )
 
 
 class HttpBao:
@@ -85,7 +87,7 @@ class HttpBao:
         self._prove_identity = prove_identity
         self._endpoints = settings.connection.endpoints
         if not self._endpoints:
-            raise ConfigurationError("read the server addresses", "there is none")
+            raise ConfigurationError("read the server addresses", "no address is configured")
         self._token: LoginToken | None = None
         self._marker = self._preferred = ""
         self._interrupt: Callable[[], None] | None = None
@@ -126,7 +128,7 @@ class HttpBao:
             return
         sent = read_login(self._settings, self._prove_identity)
         connection = self._connection(leader)
-        doing = f"log in to {connection.place} by {auth.method} at auth/{auth.mount}"
+        doing = f"log in to {connection.place} with {auth.method} at auth/{auth.mount}"
         try:
             reply = call(connection, "POST", sent.path, body=sent.body)
         except (OSError, http.client.HTTPException) as error:
@@ -139,7 +141,7 @@ class HttpBao:
         Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError, SnapshotError, or
         ServerUntrustedError.
         """
-        token = self._require_token(f"read the snapshot of {leader.address}")
+        token = self._require_token(f"take a snapshot of {leader.address}")
         session = self._session(leader)
         stream = LeaderSnapshot(session.connect, session.route, token)
         self._interrupt = stream.close
@@ -168,13 +170,13 @@ class HttpBao:
             return
         connection = self._connection(leader)
         doing = f"revoke the login token at {connection.place}"
-        hint = "the token expires by itself"
+        hint = "the token will expire on its own"
         try:
             reply = call(connection, "POST", "/v1/auth/token/revoke-self", token=token.value, body={})
         except (OSError, http.client.HTTPException) as error:
             raise LoginError(doing, explain(error, self._settings.connect_seconds), hint=hint) from error
         if reply.status not in (200, 204):
-            raise LoginError(doing, f"it answers {reply.describe((token.value,))}", hint=hint)
+            raise LoginError(doing, f"the server returned {reply.describe((token.value,))}", hint=hint)
 
     def lifetimes(self) -> Lifetimes:
         """When the certificates of the calls so far end, and after `revoke` a configured token."""
@@ -186,7 +188,7 @@ class HttpBao:
 
         Raises LeaderLostError, or ServerUntrustedError.
         """
-        token = self._require_token(f"ask {leader.address} what the login may do")
+        token = self._require_token(f"read the login's permissions from {leader.address}")
         return ask_capabilities(self._connection(leader), token, paths)
 
     def seal(self, leader: Leader) -> Seal:
@@ -209,7 +211,7 @@ class HttpBao:
 
     def login_facts(self, leader: Leader) -> LoginFacts:
         """Facts about the login's token. Raises LeaderLostError, or ServerUntrustedError."""
-        token = self._require_token(f"ask {leader.address} for the login")
+        token = self._require_token(f"look up the login token at {leader.address}")
         return ask_for_login(self._connection(leader), token)
 
     def write_marker(self, leader: Leader, seconds: float) -> float:
@@ -217,7 +219,7 @@ class HttpBao:
 
         Raises LeaderLostError, or ServerUntrustedError.
         """
-        token = self._require_token(f"write a marker into the data of {leader.address}")
+        token = self._require_token(f"write a marker to {leader.address}")
         connection = self._connection(leader)
         connection.to_leader = True  # a standby of OpenBao 2.7 answers 500
         self._marker, lives = write_marker(connection, token, seconds)
@@ -226,7 +228,7 @@ class HttpBao:
     def has_marker(self, leader: Leader) -> bool:
         """Whether the server's data has the marker. Raises LeaderLostError, or ServerUntrustedError."""
         if not self._marker:
-            raise InternalError(f"look for the marker at {leader.address}", "none was written before")
+            raise InternalError(f"look for the marker at {leader.address}", "no marker was written")
         session = self._session(leader)
         # A node that is behind lacks the marker, or still has it. So all nodes of an address must agree.
         found = {
@@ -234,7 +236,9 @@ class HttpBao:
             for _ in range(SAMPLES if session.is_balanced() else 1)
         }
         if len(found) > 1:
-            raise LeaderLostError(f"look for the marker at {leader.address}", "the nodes there disagree")
+            raise LeaderLostError(
+                f"look for the marker at {leader.address}", "the nodes behind that address disagree"
+            )
         return found.pop()
 
     def members(self, leader: Leader) -> tuple[str, ...] | None:
@@ -242,7 +246,7 @@ class HttpBao:
 
         Raises LeaderLostError, or ServerUntrustedError.
         """
-        token = self._require_token(f"ask {leader.address} for its members")
+        token = self._require_token(f"list the cluster members at {leader.address}")
         return ask_members(self._connection(leader), token)
 
     def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
@@ -280,7 +284,7 @@ class HttpBao:
 
     def _require_token(self, doing: str) -> str:
         if self._token is None:
-            raise InternalError(doing, "there was no login before")
+            raise InternalError(doing, "not logged in")
         return self._token.value
 
     def _connection(self, leader: Leader) -> ServerConnection:
@@ -289,7 +293,7 @@ class HttpBao:
     def _session(self, leader: Leader) -> LeaderSession:
         """Only a configured address gets a connection and the token."""
         if all(endpoint.address != leader.address for endpoint in self._endpoints):
-            raise InternalError(f"connect to {leader.address}", "it is not one of the configured addresses")
+            raise InternalError(f"connect to {leader.address}", "that address is not configured")
         return LeaderSession(
             leader, self._settings, self._trust(), self._pause, self._note_chain, self._routes
         )

@@ -30,20 +30,20 @@ _CERTIFICATE_FAULTS = {
     9: "it is not valid yet",
     10: "it has expired",
     18: "it is self-signed",
-    19: "its chain ends in a self-signed certificate that is not the configured CA",
-    20: "the configured CA did not issue it",
-    21: "the configured CA did not issue it",
-    26: "it is not for servers",
+    19: "its chain ends in a self-signed certificate other than the configured CA",
+    20: "it was not issued by the configured CA",
+    21: "it was not issued by the configured CA",
+    26: "it is not a server certificate",
 }
 _WRONG_NAME = {62, 64}
 _UNKNOWN_ISSUER = {18, 19, 20, 21}
 #: Permanent TLS failures, by OpenSSL's names of the reasons.
-NO_TLS = "it does not speak TLS: the address must begin with http://, or TLS be switched on there"
+NO_TLS = "the server does not use TLS: begin the address with http://, or enable TLS on the server"
 _NO_CERTIFICATE = (
-    "it asks for a client certificate, and none is configured: "
-    "name one (clientCertSecretRef, clientCertFile, or the variables BAO_CLIENT_CERT and BAO_CLIENT_KEY)"
+    "the server requires a client certificate, but none is configured: set clientCertSecretRef, "
+    "clientCertFile, or the variables BAO_CLIENT_CERT and BAO_CLIENT_KEY"
 )
-_REFUSED_CERTIFICATE = "it refuses the client certificate"
+_REFUSED_CERTIFICATE = "the server rejected the client certificate"
 _TLS_FAULTS = {
     "WRONG_VERSION_NUMBER": NO_TLS,
     "RECORD_LAYER_FAILURE": NO_TLS,
@@ -51,7 +51,7 @@ _TLS_FAULTS = {
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": _NO_CERTIFICATE,
     "SSLV3_ALERT_BAD_CERTIFICATE": _REFUSED_CERTIFICATE,
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": f"{_REFUSED_CERTIFICATE}: it has expired",
-    "TLSV1_ALERT_UNKNOWN_CA": f"{_REFUSED_CERTIFICATE}: another CA issued it than the server's client CA",
+    "TLSV1_ALERT_UNKNOWN_CA": f"{_REFUSED_CERTIFICATE}: it was not issued by the server's client CA",
 }
 
 
@@ -179,10 +179,15 @@ class ServerConnection(http.client.HTTPConnection):
     def _untrusted(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
         why = _CERTIFICATE_FAULTS.get(error.verify_code, error.verify_message)
         if error.verify_code in _UNKNOWN_ISSUER and not self.settings.connection.ca_file:
-            why = "no CA that this machine trusts issued it: a private CA must be named (caFile, caSecretRef)"
+            why = (
+                "it was not issued by a CA that this machine trusts: configure the private CA (caFile, "
+                "caSecretRef)"
+            )
         if error.verify_code in _WRONG_NAME:
-            why = f"it is for {self._names() or 'no name'}, not for {self.server_name}"
-        return ServerUntrustedError(f"connect to {self.place}", f"its certificate is refused: {why}")
+            why = f"it is valid for {self._names() or 'no name'}, not for {self.server_name}"
+        return ServerUntrustedError(
+            f"connect to {self.place}", f"the server's certificate is not trusted: {why}"
+        )
 
     def _names(self) -> str:
         """The names in the certificate, from a second handshake that does not check the name."""
@@ -242,13 +247,13 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
             # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
             context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError as error:
-        why = "expected a PEM certificate, and its key without a password, as ASCII text"
+        why = "expected a PEM certificate and an unencrypted key, as ASCII text"
         if error.reason == "KEY_VALUES_MISMATCH":
             why = "the key belongs to another certificate"
         raise ConfigurationError(doing, why) from error
     except OSError as error:
         # OpenSSL tries to seek in a pipe, and Python then reports that in place of the real cause.
-        why = "expected a PEM certificate, and its own key without a password"
+        why = "expected a PEM certificate and its unencrypted key"
         raise ConfigurationError(doing, why if error.errno == errno.ESPIPE else explain(error, 0)) from error
     return context
 
@@ -262,7 +267,7 @@ def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
     try:
         context = _trust_files(ca_file, doing) if ca_file else ssl.create_default_context()
     except ssl.SSLError as error:
-        raise ConfigurationError(doing, "it holds no PEM certificate") from error
+        raise ConfigurationError(doing, "the file contains no PEM certificate") from error
     except OSError as error:
         raise ConfigurationError(doing, explain(error, 0)) from error
     return with_our_rules(context, unverified=unverified)
@@ -290,16 +295,16 @@ def explain(error: OSError | http.client.HTTPException, seconds: float) -> str: 
         case ProxyError() | AnswerTooLargeError():
             return str(error)
         case TimeoutError():
-            return f"no answer within {seconds:g} s"
+            return f"no response within {seconds:g} s"
         case socket.gaierror():
-            return "its name does not resolve"
+            return "the host name does not resolve"
         case ssl.SSLError():
             reason = error.reason or "handshake failed"
             return _TLS_FAULTS.get(reason, f"the TLS handshake failed ({reason})")
         case http.client.RemoteDisconnected():
-            return "it closed the connection without an answer"
+            return "the server closed the connection without a response"
         case http.client.HTTPException():
-            return f"its answer is not HTTP ({type(error).__name__})"
+            return f"the response is not HTTP ({type(error).__name__})"
         case _:
             return os.strerror(error.errno).lower() if error.errno else type(error).__name__
 

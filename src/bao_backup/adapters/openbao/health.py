@@ -94,7 +94,7 @@ def _get(connection: ServerConnection, path: str) -> Reply:
         # Earlier requests of this run may have used up a proxy's limit. A server's quota spares `sys/health`.
         if not reply.proxy or not (is_turned_away(reply) or is_rate_limit(reply, health=path == HEALTH)):
             break
-        connection.pause(_PAUSE, f"a proxy refuses a request to {connection.place}")
+        connection.pause(_PAUSE, f"a proxy rejected a request to {connection.place}")
         reply = ask_once(connection, "GET", path, None, headers(""))
     return reply
 
@@ -141,19 +141,19 @@ def _judge(address: ServerAddress, reply: Reply) -> HealthAnswer:
         )
         return HealthAnswer(address, "active", NodeState.ACTIVE, leader, answered=True)
     if _WANTS_HTTPS in reply.body:
-        why = "it speaks TLS: the address must begin with https://"
+        why = "the server uses TLS: begin the address with https://"
         return HealthAnswer(address, why, NodeState.OTHER, answered=True, lasting=True)
     if is_turned_away(reply):  # a sealed node also has 503
-        why = "a proxy answers 503: it reaches no server, or limits the rate"
+        why = "a proxy returned 503: it cannot reach a server, or is rate limiting"
         return HealthAnswer(address, why, NodeState.OTHER, answered=True)
     if is_rate_limit(reply, health=True):
-        return HealthAnswer(address, "a rate limit refuses the request", NodeState.OTHER, answered=True)
+        return HealthAnswer(address, "a rate limit rejected the request", NodeState.OTHER, answered=True)
     if address.endpoint.prefix and reply.status in (200, 404) and "sealed" not in health:
-        why = f"answers {reply.status}, and there is no API below the path {address.endpoint.prefix}"
+        why = f"returned {reply.status}, and there is no API under the path {address.endpoint.prefix}"
         return HealthAnswer(address, why, NodeState.OTHER, answered=True, lasting=True)
-    state, description = _STATES.get(reply.status, (NodeState.OTHER, f"answers {reply.describe().strip()}"))
+    state, description = _STATES.get(reply.status, (NodeState.OTHER, f"returned {reply.describe().strip()}"))
     if reply.status == 200:
-        description = "answers 200, but is not OpenBao"
+        description = "returned 200, but is not OpenBao"
     elif state is not NodeState.OTHER and "sealed" not in health:
         state = NodeState.OTHER  # a proxy may also respond with 503
     return HealthAnswer(address, description, state, answered=True)

@@ -47,7 +47,10 @@ class TokenLifetime:
             return  # the next run renews it
         if reply.status != 200:
             hint = 'the policy needs: path "auth/token/renew-self" { capabilities = ["update"] }'
-            why = f"it is periodic and must be renewed: the server answers {reply.describe((token,))}"
+            why = (
+                "the token is periodic and must be renewed, but the server returned "
+                f"{reply.describe((token,))}"
+            )
             raise LoginError("renew the configured token", why, hint=hint)
         self.known = Lifetimes(expiries=_end_after_renewal(found))
 

@@ -22,7 +22,7 @@ from bao_backup.user_input import read_text
 _TOKEN_PREFIXES = ("s.", "b.", "hvs.", "hvb.")
 #: How long a token helper may take, in seconds. Some ask the person.
 _HELPER_SECONDS = 60
-_LOG_IN = "run bao login, or give --token-file FILE"
+_LOG_IN = "run bao login, or pass --token-file FILE"
 #: The fields of a login that are no secrets: an error may quote them.
 _PUBLIC = {"role", "name", "iam_http_request_method"}
 
@@ -60,15 +60,19 @@ def read_token(server: ServerAccess) -> LoginToken:
         value = _read(server, Path(server.auth.file), "the token")
     name, separator, _ = value.partition("=")
     if value[0] in "'\"" or (separator and name.strip().isidentifier()):
-        raise _not_one_token(server, "it holds quotes, or a name before the token")
+        raise _not_one_token(server, "the value contains quotes, or a name before the token")
     if not value.isascii() or not value.isprintable() or " " in value:
-        raise _not_one_token(server, "it is more than one word of plain ASCII")
+        raise _not_one_token(
+            server, "the value contains white space or characters other than printable ASCII"
+        )
     return LoginToken(value, revocable=False)
 
 
 def _no_variable(server: ServerAccess) -> NoReturn:
     raise LoginError(
-        f"read the token from {server.token_variable}", "it is empty", hint="set it, or log in again"
+        f"read the token from {server.token_variable}",
+        "the variable is empty",
+        hint="set the variable, or log in again",
     )
 
 
@@ -87,21 +91,21 @@ def _ask_helper(server: ServerAccess) -> str:
         )
     except subprocess.TimeoutExpired:
         # The cause would quote what it printed so far.
-        raise LoginError(doing, f"it did not end within {_HELPER_SECONDS} s") from None
+        raise LoginError(doing, f"the token helper timed out after {_HELPER_SECONDS} s") from None
     except OSError as error:
-        why = (error.strerror or "it cannot be started").lower()
+        why = (error.strerror or "the token helper could not be started").lower()
         raise LoginError(doing, why, hint=f"correct {server.login_source}") from error
     if done.returncode:
-        raise LoginError(doing, f"it failed with the exit code {done.returncode}", hint=_LOG_IN)
+        raise LoginError(doing, f"the token helper failed with exit code {done.returncode}", hint=_LOG_IN)
     value = done.stdout.decode(errors="replace").strip()
     if not value:
-        raise LoginError(doing, "it printed nothing", hint=_LOG_IN)
+        raise LoginError(doing, "the token helper printed nothing", hint=_LOG_IN)
     return value
 
 
 def _not_one_token(server: ServerAccess, why: str) -> LoginError:
     place = server.token_helper or server.token_variable or server.auth.file
-    only = "let it print only the token" if server.token_helper else "write only the token into it"
+    only = "make the helper print only the token" if server.token_helper else "store only the token there"
     hint = f"{only}, or {_correct(server)}"
     return LoginError(f"read the token from {place}", why, hint=hint)
 
@@ -143,12 +147,13 @@ def judge_login(doing: str, reply: Reply, sent: LoginCall) -> LoginToken:
     if refusal and not (isinstance(refusal, ServerFailedError) and sent.method.facts.refuses_with_500):
         raise refusal
     if reply.status != 200:
-        raise LoginError(doing, f"refused: {reply.describe(secrets)}", hint=_advise(reply, sent))
+        raise LoginError(doing, f"the server returned {reply.describe(secrets)}", hint=_advise(reply, sent))
     given = reply.decode().get("auth")
     if not isinstance(given, dict) or not given.get("client_token"):
         needs_more = isinstance(given, dict) and given.get("mfa_requirement")
         raise LoginError(
-            doing, "it requires a second factor" if needs_more else "the answer contains no token"
+            doing,
+            "the login requires a second factor (MFA)" if needs_more else "the response contains no token",
         )
     # A batch token cannot be revoked. It expires by itself.
     return LoginToken(str(given["client_token"]), revocable=given.get("token_type") != "batch")
@@ -159,26 +164,26 @@ def _advise(reply: Reply, sent: LoginCall) -> str | None:
     if sent.method is AuthMethod.APPROLE:
         secret_id = sent.body.get("secret_id")
         if secret_id is None:
-            return "the AppRole requires a secret id: write it into the file secret_id beside role_id"
+            return "the AppRole requires a secret id: put it in the file secret_id, next to role_id"
         if secret_id.startswith(_TOKEN_PREFIXES):
             return "the secret id is still wrapped: store the output of bao unwrap -field=secret_id"
         return (
-            "make a new secret id (bao write -f auth/MOUNT/role/ROLE/secret-id): this one may have expired, "
-            "be used up or be bound to other addresses; otherwise check role_id"
+            "create a new secret id (bao write -f auth/MOUNT/role/ROLE/secret-id): this one may be expired, "
+            "used up or bound to other addresses; otherwise check role_id"
         )
     if reply.status == 403 and sent.method is AuthMethod.USERPASS:
         return (
-            "after several wrong passwords the server locks a user out for 15 minutes: wait that "
-            "long; otherwise check that userpass is mounted there"
+            "if several wrong passwords have locked the user out, wait 15 minutes; otherwise check that "
+            "userpass is mounted at that path"
         )
     return sent.method.facts.hint
 
 
 def _read(server: ServerAccess, path: Path, what: str) -> str:
-    doing, hint = f"read {what} from {path}", f"create the file, readable, or {_correct(server)}"
+    doing, hint = f"read {what} from {path}", f"create the file and make it readable, or {_correct(server)}"
     content = read_text(path, doing, hint=hint, kind=LoginError, strict=True).strip()
     if not content:
-        raise LoginError(doing, "it is empty", hint=hint)
+        raise LoginError(doing, "the file is empty", hint=hint)
     return content
 
 

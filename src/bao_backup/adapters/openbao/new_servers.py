@@ -122,14 +122,14 @@ class HttpNewNode:
 
         It is asked many times: behind a load balancer, an initialised node may answer next.
         """
-        doing = f"ask {self._place} for its state"
+        doing = f"read the status of {self._place}"
         try:
             for _ in range(SAMPLES):
                 health = self._call(doing, "GET", HEALTH).decode()
                 if health.get("initialized") is True:
                     description = first.description
                     if first.state is NodeState.NOT_INITIALISED:
-                        description = "it is a load balancer, and one of its nodes says so"
+                        description = "according to one of the nodes behind this load balancer"
                     return replace(first, state=NodeState.OTHER, description=description, initialized=True)
             if first.state is not NodeState.NOT_INITIALISED:
                 return first
@@ -161,7 +161,7 @@ class HttpNewNode:
             response = msgspec.json.decode(reply.body, type=_InitResponse)
             keys = tuple(b64decode(key) for key in response.keys_base64 or ())
         except (msgspec.DecodeError, ValueError):
-            raise LeaderLostError(doing, "its response has no keys and no token") from None
+            raise LeaderLostError(doing, "the response contains no keys and no token") from None
         self.token = response.root_token
         return keys[: seal.threshold]
 
@@ -176,7 +176,7 @@ class HttpNewNode:
             reply = self._call(doing, "PUT", _UNSEAL, {"key": key}, slow=True)
             if reply.status != 200:
                 kind = KeysRefusedError if _WRONG_KEY.encode() in reply.body else RestoreRefusedError
-                raise kind(doing, f"it answers {reply.describe(encoded)}")
+                raise kind(doing, f"the server returned {reply.describe(encoded)}")
             is_unsealed = reply.decode().get("sealed") is False
         return is_unsealed
 
@@ -190,7 +190,7 @@ class HttpNewNode:
             servers = []
         own = next((server for server in servers if server.leader), None)
         if own is None:
-            raise LeaderLostError(doing, "it names no leader")
+            raise LeaderLostError(doing, "the configuration lists no leader")
         advertised = str(self._ask(doing, "GET", LEADER).decode().get("leader_address") or "")
         return Standby(name=own.node_id, address=advertised, raft_address=own.address)
 
@@ -201,7 +201,7 @@ class HttpNewNode:
         doing = f"look up the throwaway token at {self._place}"
         reply = self._call(doing, "GET", "/v1/auth/token/lookup-self", login=True)
         if reply.status != 200 and not is_unknown_token(reply):
-            raise LeaderLostError(doing, f"it answers {reply.describe((self.token,))}")
+            raise LeaderLostError(doing, f"the server returned {reply.describe((self.token,))}")
         return reply.status == 200
 
     def join(self, leader_address: str) -> None:
@@ -216,7 +216,7 @@ class HttpNewNode:
                 request["leader_ca_cert"] = "\n".join(certificates)
         reply = self._ask(doing, "POST", "/v1/sys/storage/raft/join", request, slow=True)
         if reply.decode().get("joined") is not True:
-            raise RestoreRefusedError(doing, "it answers that it has not joined")
+            raise RestoreRefusedError(doing, "the server reported that it did not join")
 
     def interrupt(self) -> None:
         if (connection := self._connection) is not None:
@@ -235,8 +235,8 @@ class HttpNewNode:
         """As `_call`. Raises RestoreRefusedError unless the call succeeds."""
         reply = self._call(doing, method, path, body, login=login, slow=slow)
         if reply.status != 200:
-            why = f"it answers {reply.describe((self.token,) if self.token else ())}"
-            raise RestoreRefusedError(doing, why, hint="the server's log says why")
+            why = f"the server returned {reply.describe((self.token,) if self.token else ())}"
+            raise RestoreRefusedError(doing, why, hint="check the server's log")
         return reply
 
     def _call(
@@ -254,7 +254,7 @@ class HttpNewNode:
             return call(connection, method, path, token=self.token if login else "", body=body)
         except (OSError, http.client.HTTPException) as error:
             why = explain(error, connection.settings.connect_seconds)
-            raise LeaderLostError(doing, why, hint="check that the server runs") from error
+            raise LeaderLostError(doing, why, hint="check that the server is running") from error
 
     def _connect(self, *, slow: bool = False) -> ServerConnection:
         settings = replace(self._settings, connect_seconds=_SETUP_SECONDS) if slow else self._settings

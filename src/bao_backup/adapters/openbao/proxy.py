@@ -30,10 +30,10 @@ def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
     if endpoint.socket:
         return None
     if proxy := rules.proxy_of_servers():
-        doing = f"use the proxy of {proxy.source}"
+        doing = f"use the proxy from {proxy.source}"
         exposed = not endpoint.tls and proxy.scheme != "https" and is_exposed(f"http://{proxy}")
         if exposed and not settings.connection.allow_insecure:
-            why = "over plain HTTP everybody on the way to the proxy can read the token"
+            why = "plain HTTP would expose the token to anyone on the network path to the proxy"
             raise ConfigurationError(doing, why, hint="use https for the server, or unset the variable")
     elif settings.from_shell and is_exposed(f"http://{endpoint.authority}"):
         with suppress(ConfigurationError):  # it may be meant for other programs
@@ -58,7 +58,7 @@ def connect_through(
             failing.pop_all()
             return _as_plain(stream) if endpoint.tls and isinstance(stream, ssl.SSLSocket) else stream
     except (OSError, UnicodeError, http.client.HTTPException) as error:
-        raise ProxyError(f"the proxy {proxy} of {proxy.source} {_describe(error)}") from error
+        raise ProxyError(f"the proxy {proxy} from {proxy.source} {_describe(error)}") from error
 
 
 def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> None:
@@ -68,7 +68,7 @@ def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> Non
     with TimedResponse(stream, method="CONNECT") as response:
         response.begin()
     if response.status != 200:
-        raise ProxyError(f"answers {response.status} {http.client.responses.get(response.status, '')}")
+        raise ProxyError(f"returned {response.status} {http.client.responses.get(response.status, '')}")
 
 
 def _as_plain(tunnel: ssl.SSLSocket) -> socket.socket:
@@ -99,7 +99,7 @@ def _describe(error: Exception) -> str:
     if isinstance(error, ProxyError):
         return str(error)
     if isinstance(error, ssl.SSLCertVerificationError):
-        return "has a certificate that does not verify (SSL_CERT_FILE names other CAs)"
+        return "has an untrusted certificate (set SSL_CERT_FILE to trust other CAs)"
     if isinstance(error, TimeoutError):
-        return "does not answer"
-    return f"fails ({str(getattr(error, 'strerror', None) or type(error).__name__).lower()})"
+        return "did not respond"
+    return f"failed ({str(getattr(error, 'strerror', None) or type(error).__name__).lower()})"

@@ -30,7 +30,7 @@ def ask_capabilities(
 
     https://openbao.org/api-docs/system/capabilities-self/ ; raises UnknownTokenError or LeaderLostError.
     """
-    doing = f"ask {connection.place} what the login may do"
+    doing = f"read the login's permissions from {connection.place}"
     reply = _ask(doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)})
     if is_unknown_token(reply):
         raise UnknownTokenError(doing, f"the server does not know the token ({reply.describe((token,))})")
@@ -47,12 +47,14 @@ def ask_seal(connection: ServerConnection) -> Seal:
 
     https://openbao.org/api-docs/system/seal-status/
     """
-    doing = f"ask {connection.place} for its seal"
+    doing = f"read the seal status of {connection.place}"
     reply = _ask(doing, connection, "GET", "/v1/sys/seal-status")
     status = reply.decode()
     shares, threshold = status.get("n"), status.get("t")
     if reply.status != 200 or not isinstance(shares, int) or not isinstance(threshold, int):
-        raise LeaderLostError(doing, f"it answers {reply.describe()}, not as OpenBao does")
+        raise LeaderLostError(
+            doing, f"the server returned {reply.describe()}, which is not an OpenBao response"
+        )
     return Seal(type=str(status.get("type", "")), shares=shares, threshold=threshold)
 
 
@@ -61,7 +63,7 @@ def ask_time(connection: ServerConnection) -> datetime | None:
 
     https://openbao.org/api-docs/system/health/ (`server_time_utc`); raises LeaderLostError.
     """
-    doing = f"ask {connection.place} for its time"
+    doing = f"read the clock of {connection.place}"
     # A standby's clock is as good: one address may lead to several nodes.
     reply = _ask(doing, connection, "GET", "/v1/sys/health", any_status=True)
     seconds = reply.decode().get("server_time_utc")
@@ -79,13 +81,13 @@ def ask_for_login(connection: ServerConnection, token: str) -> LoginFacts:
 
     https://openbao.org/api-docs/auth/token/ ; raises LeaderLostError.
     """
-    doing = f"ask {connection.place} for the login"
+    doing = f"look up the login token at {connection.place}"
     reply = _ask(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
     if reply.status == 403:
         return LoginFacts(known=False if is_unknown_token(reply) else None)
     data = reply.decode().get("data")
     if reply.status != 200 or not isinstance(data, dict):
-        raise LeaderLostError(doing, f"it answers {reply.describe((token,))}")
+        raise LeaderLostError(doing, f"the server returned {reply.describe((token,))}")
     uses, left = data.get("num_uses"), data.get("ttl")
     return LoginFacts(
         known=True,
@@ -103,7 +105,7 @@ def write_marker(connection: ServerConnection, token: str, seconds: float) -> tu
 
     https://openbao.org/api-docs/system/wrapping-wrap/ ; raises LeaderLostError.
     """
-    doing = f"write a marker into the data of {connection.place}"
+    doing = f"write a marker to {connection.place}"
     wanted = {"X-Vault-Wrap-TTL": f"{seconds:.0f}s"}
     reply = _ask(doing, connection, "POST", "/v1/sys/wrapping/wrap", token, {"for": "bao-backup"}, wanted)
     given = reply.decode().get("wrap_info")
@@ -126,7 +128,7 @@ def ask_for_marker(connection: ServerConnection, marker: str) -> bool:
         return True
     if reply.status == 400 and reply.decode().get("errors") == [_NO_MARKER]:
         return False
-    raise LeaderLostError(doing, f"it answers {reply.describe((marker,))}")
+    raise LeaderLostError(doing, f"the server returned {reply.describe((marker,))}")
 
 
 def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | None:
@@ -134,7 +136,7 @@ def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | N
 
     https://openbao.org/api-docs/system/storage/raft/ ; raises LeaderLostError.
     """
-    doing = f"ask {connection.place} for its members"
+    doing = f"list the cluster members at {connection.place}"
     reply = _ask(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
     data = reply.decode().get("data")
     config = data.get("config") if isinstance(data, dict) else None
@@ -159,7 +161,7 @@ def ask_own(connection: ServerConnection, token: str, path: str) -> OwnAnswer:
     if reply.status != 200:
         return OwnAnswer(reply.status, {})
     if not (answer := reply.decode()):
-        raise LeaderLostError(doing, "it answers 200, not as OpenBao does")
+        raise LeaderLostError(doing, "the server returned 200, but not an OpenBao response")
     data = answer.get("data", answer)
     return OwnAnswer(200, data if isinstance(data, dict) else {})
 

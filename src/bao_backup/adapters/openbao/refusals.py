@@ -18,8 +18,8 @@ from bao_backup.core.errors.server import (
 
 #: The hint if a standby responds instead of the leader.
 BALANCER = (
-    "a standby answered: look for an election in the server's log; if there is a load balancer in "
-    "front of the servers, give each server's own address"
+    "a standby responded: check the server's log for a leader election; if there is a load balancer in front "
+    "of the servers, use each server's own address"
 )
 #: Errors with the status 500 from a node that has just lost its leadership, or is sealing itself.
 _LEADERSHIP_ENDED = ("not active", "no active", "context canceled", "is sealed", "shutting down")
@@ -41,14 +41,16 @@ def read_refusal(doing: str, reply: Reply, secrets: tuple[str, ...] = ()) -> Bao
         reply: the answer.
         secrets: texts that the server may repeat, and that must not appear in an error.
     """
-    why = f"it answers {reply.describe(secrets)}"
+    why = f"the server returned {reply.describe(secrets)}"
     if is_unknown_token(reply):
         return UnknownTokenError(doing, f"the server does not know the token ({reply.describe(secrets)})")
     if is_rate_limit(reply):
         return ServerThrottledError(doing, why, retry_after=retry_after(reply))
     if reply.status == 404 and any("unsupported path" in error for error in _errors(reply)):
         # `sys/storage/raft` only exists with Raft storage.
-        return NoSnapshotsError(doing, f"the server's storage has no snapshots ({reply.describe(secrets)})")
+        return NoSnapshotsError(
+            doing, f"the server's storage backend does not support snapshots ({reply.describe(secrets)})"
+        )
     if reply.status == 500 and not _is_leadership_lost(reply):
         return ServerFailedError(doing, why, hint=listener_hint(reply) or None)
     if reply.status < 500 and is_not_serving(reply.status):
@@ -60,7 +62,7 @@ def listener_hint(reply: Reply) -> str:
     """The hint for a request that a limit of the server's listener has ended. Empty for other responses."""
     errors = " ".join(_errors(reply))
     settings = [setting for signs, setting in _LISTENER_LIMITS if all(sign in errors for sign in signs)]
-    return f"raise {settings[0]} in the listener of the server's configuration" if settings else ""
+    return f"raise {settings[0]} in the server's listener configuration" if settings else ""
 
 
 def is_not_serving(status: int) -> bool:

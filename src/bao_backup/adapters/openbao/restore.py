@@ -35,14 +35,15 @@ PATH, FORCE_PATH = "sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force
 HELD_BACK = 64 << 10
 _ANSWER_LIMIT = 1 << 16
 _TOO_LARGE = 413
-_UNREADABLE = "nothing was applied; look at the server's log for why it could not read the snapshot"
-_OURS = "this side closed the connection"
+_UNREADABLE = "nothing was applied; check the server's log for why it could not read the snapshot"
+_OURS = "bao-backup closed the connection"
 #: By default, a server stops reading a request after 30 s (the listener's `http_read_timeout`), with or
 #: without an error message. If a restore is cut off after nearly this time, the hint explains the remedy.
 LONG_FOR_A_SERVER_SECONDS = 25.0
 _TOO_SLOW = (
-    "nothing was applied; a server reads a request for 30 s by default: give its listener a longer "
-    "http_read_timeout for the restore, or send from nearby (bao-backup download, then restore --from FILE)"
+    "nothing was applied; by default a server stops reading a request after 30 s: raise its listener's "
+    "http_read_timeout for the restore, or restore from a machine near the server (bao-backup download, then "
+    "restore --from FILE)"
 )
 
 
@@ -145,7 +146,7 @@ class _RestoreRequest:
         for chunk in chunks:
             total += len(chunk)
             if total > self._size:
-                why = f"the snapshot goes on behind the {self._size} bytes that were announced"
+                why = f"the snapshot is longer than the announced {self._size} bytes"
                 raise self._cut_off(why)
             held.append(chunk)
             waiting += len(chunk)
@@ -171,11 +172,11 @@ class _RestoreRequest:
 
     def judge(self, reply: Reply) -> None:
         """Return if the response means that the snapshot was accepted. Otherwise raise."""
-        why = f"it answers {reply.describe((self._token,))}"
+        why = f"the server returned {reply.describe((self._token,))}"
         if reply.status in (200, 204) and self._ending:
             return
         if reply.status < 300:
-            raise self._unknown(f"{why}, which is no answer to a snapshot")
+            raise self._unknown(f"{why}, which is not a valid response to a restore")
         if is_turned_away(reply):
             raise ServerThrottledError(self._doing, why, retry_after=0.0)
         if reply.status >= 500 and self._ending and not isinstance(reply.decode().get("errors"), list):
@@ -188,12 +189,15 @@ class _RestoreRequest:
         refusal = read_refusal(self._doing, reply, (self._token,))
         if reply.status == 403 and refusal is None:
             policy = f'the policy needs: path "{self._path}" {{ capabilities = ["update"] }}'
-            hint = f"{policy}, and the token must be of the root namespace"
+            hint = f"{policy}, and the token must belong to the root namespace"
             return RestoreDeniedError(self._doing, why, hint=hint)
         if limit := listener_hint(reply):
             return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit}")
         if reply.status == _TOO_LARGE:
-            hint = "raise the limit of a proxy in between (client_max_body_size), or max_request_size"
+            hint = (
+                "raise the body size limit of any proxy (client_max_body_size), or the server's "
+                "max_request_size"
+            )
             return RestoreRefusedError(self._doing, why, hint=hint)
         # A server also responds with 500 to a body that it cannot read.
         if refusal is not None and reply.status != 500:
@@ -281,7 +285,7 @@ class _RestoreRequest:
 
     def _why_not_sent(self, error: OSError) -> str:
         if isinstance(error, TimeoutError) and not self._connection.ended:
-            return f"it accepted no data for {self._stall_seconds:g} s"
+            return f"the server accepted no data for {self._stall_seconds:g} s"
         return self._why(error, self._stall_seconds)
 
     def _cut_off(self, why: str, hint: str | None = None) -> RestoreCutOffError:
@@ -292,7 +296,7 @@ class _RestoreRequest:
         return _TOO_SLOW if time.monotonic() - self._begun >= self._long_seconds else None
 
     def _unknown(self, why: str) -> RestoreUnknownError:
-        return RestoreUnknownError(self._doing, f"{why}, when it had received the last byte or nearly all")
+        return RestoreUnknownError(self._doing, f"{why}, after all or nearly all of the snapshot was sent")
 
 
 class _Answering:

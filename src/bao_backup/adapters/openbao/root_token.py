@@ -23,9 +23,9 @@ from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.server.nodes import Leader
 
 _PATH = "/v1/sys/generate-root"
-_IN_OPENBAO = "disable_unauthed_generate_root_endpoints = false into the listener"
+_IN_OPENBAO = "disable_unauthed_generate_root_endpoints = false in the listener"
 _IN_VAULT = 'enable_unauthenticated_access = ["generate-root"] at the top level'
-_OPEN = "let it end, or cancel it: run this again with --cancel-open"
+_OPEN = "wait for that attempt to finish, or cancel it by rerunning with --cancel-open"
 
 
 class RootTokenMaker:
@@ -39,7 +39,7 @@ class RootTokenMaker:
         self._session = LeaderSession(leader, settings, tls_context(settings))
         self._leader = leader
         self._settings = settings
-        self._doing = f"make a root token at {leader.address}"
+        self._doing = f"generate a root token at {leader.address}"
 
     def make(self, ask_share: Callable[[int, int], bytes]) -> str:
         """Begin, send as many key shares as the server requires, and return the token.
@@ -52,7 +52,7 @@ class RootTokenMaker:
         """
         if self._call("GET", "attempt", None).get("started") is True:
             if not self._cancel_open:
-                raise LoginError(self._doing, "another attempt is open there", hint=_OPEN)
+                raise LoginError(self._doing, "another attempt is in progress", hint=_OPEN)
             self._call("DELETE", "attempt", None)
         begun = self._call("POST", "attempt", {})
         nonce = str(begun.get("nonce", ""))
@@ -73,7 +73,9 @@ class RootTokenMaker:
             found = self._call("POST", "update", {"nonce": nonce, "key": share}, share)
             if found.get("complete") is True:
                 return self._decode(str(found.get("encoded_token", "")), one_time_pad)
-        raise LoginError(self._doing, "the server requires more keys than announced", hint="look at its log")
+        raise LoginError(
+            self._doing, "the server requires more keys than it announced", hint="check the server's log"
+        )
 
     def _call(
         self, method: str, path: str, body: dict[str, object] | None, share: str = ""
@@ -87,10 +89,13 @@ class RootTokenMaker:
         return reply.decode()
 
     def _refusal(self, reply: Reply, share: str) -> Exception:
-        why = f"it answers {reply.describe((share,) if share else ())}"
+        why = f"the server returned {reply.describe((share,) if share else ())}"
         if reply.status in (403, 405):
             return ConfigurationError(self._doing, why, hint=_how_to_allow(self._leader))
-        hint = "give the keys that open the server now (with an automatic seal the recovery keys), each once"
+        hint = (
+            "enter the server's current unseal keys (or recovery keys, with an automatic seal), each only "
+            "once"
+        )
         return LoginError(self._doing, why, hint=hint)
 
     def _decode(self, encoded: str, one_time_pad: str) -> str:
@@ -101,19 +106,20 @@ class RootTokenMaker:
             token = bytes(left ^ right for left, right in pairs).decode("ascii")
             if token and token.isprintable():
                 return token
-        hint = "run this again with the server's own address, without a proxy in between"
-        raise LoginError(self._doing, "its answer has no token that fits this attempt", hint=hint)
+        hint = "rerun the command with the server's own address, bypassing any proxy"
+        raise LoginError(self._doing, "the response has no token for this attempt", hint=hint)
 
 
 def _how_to_allow(server: Leader) -> str:
     """What to do if this product and version refuses the calls without a token."""
     if server.product == VAULT and server.version.startswith(("0.", "1.")):
         return (
-            f"Vault {server.version} needs no token for this: use the server's own address, without a proxy"
+            f"Vault {server.version} needs no token for this: use the server's own address, bypassing any "
+            "proxy"
         )
     both = f"{_IN_OPENBAO} (OpenBao), or {_IN_VAULT} (Vault)"
     setting = {OPENBAO: _IN_OPENBAO, VAULT: _IN_VAULT}.get(server.product, both)
     return (
-        f"write {setting} of the server's configuration, start it again, unseal it, and take the line out"
-        " afterwards"
+        f"set {setting} of the server's configuration, restart and unseal the server, and remove the line "
+        "afterwards"
     )

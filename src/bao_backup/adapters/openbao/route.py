@@ -28,12 +28,14 @@ def find_route(connect: Connect) -> Route:
     clusters do, or ServerUntrustedError.
     """
     probe = connect()
-    doing = f"find out whether {probe.place} is one node"
+    doing = f"determine whether {probe.place} is a single node"
     try:
         replies = sample_health(connect, SAMPLES, {})
         if len(clusters := {str(reply.decode().get("cluster_id") or "") for reply in replies} - {""}) > 1:
-            why = f"it is a load balancer before several clusters ({', '.join(sorted(clusters))})"
-            raise ServerAddressError(doing, why, hint="give the addresses of one cluster's nodes")
+            why = (
+                f"the address is a load balancer in front of several clusters ({', '.join(sorted(clusters))})"
+            )
+            raise ServerAddressError(doing, why, hint="use the addresses of one cluster's nodes")
         balancing = Balancing.NONE
         # A proxy's own error page, or a quota's refusal, is not the answer of a node.
         if any("sealed" in reply.decode() and not _leads(reply) for reply in replies):
@@ -41,7 +43,7 @@ def find_route(connect: Connect) -> Route:
     except (OSError, http.client.HTTPException) as error:
         raise LeaderLostError(doing, explain(error, probe.settings.connect_seconds)) from error
     if balancing is Balancing.NONE and not any(map(_leads, replies)):
-        raise LeaderLostError(doing, f"it answers {replies[-1].describe()}")
+        raise LeaderLostError(doing, f"the server returned {replies[-1].describe()}")
     advertised = ""
     with suppress(LeaderLostError):  # a proxy may block `sys/leader` in any way
         advertised = str(ask_leader(doing, connect)[0].decode().get("leader_address") or "")
@@ -69,7 +71,7 @@ def ask_leader(doing: str, connect: Connect) -> tuple[Reply, bool]:
             raise refusal
         if not is_standby(reply):
             return reply, standbys > 0
-    raise LeaderLostError(doing, "only standbys answer there", hint=BALANCER)
+    raise LeaderLostError(doing, "only standbys respond at that address", hint=BALANCER)
 
 
 def sample_health(connect: Connect, count: int, headers: Mapping[str, str]) -> list[Reply]:
@@ -84,7 +86,9 @@ def sample_health(connect: Connect, count: int, headers: Mapping[str, str]) -> l
             dropped += 1  # a balancer may drop those that it gives to a stopped node
             if isinstance(error, TimeoutError) or dropped > 2 * SAMPLES:
                 why = explain(error, connection.settings.connect_seconds)
-                raise LeaderLostError(f"find out whether {connection.place} is one node", why) from error
+                raise LeaderLostError(
+                    f"determine whether {connection.place} is a single node", why
+                ) from error
     return replies
 
 
@@ -99,7 +103,7 @@ def _find_balancing(doing: str, connect: Connect) -> Balancing:
                     for _ in range(SAMPLES)
                 )
                 return Balancing.PER_CONNECTION if stays else Balancing.PER_REQUEST
-    raise LeaderLostError(doing, "the leader does not answer there any more")
+    raise LeaderLostError(doing, "the leader no longer responds at that address")
 
 
 def _leads(health: Reply) -> bool:

@@ -111,9 +111,9 @@ class LeaderSession:
         from bao_backup.core.errors.restore import UncertainNodeError  # noqa: PLC0415 - no backup loads it
 
         route = self.route()
-        why = f"it is {route.describe()}, and a standby there may answer from older data"
+        why = f"the address is {route.describe()}, and a standby behind it may return stale data"
         own = f": it advertises {route.leader_address}" if route.leader_address else ""
-        hint = f"nothing was changed; name the leader's own address with --to{own}"
+        hint = f"nothing was changed; pass the leader's own address with --to{own}"
         return UncertainNodeError(f"read the leader's data through {self.leader.address}", why, hint=hint)
 
     def _connect_to_any(self) -> ServerConnection:

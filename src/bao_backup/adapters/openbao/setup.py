@@ -27,7 +27,7 @@ from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import Leader, NodeState
 from bao_backup.core.snapshot.contents import Seal
 
-_STILL_SEALED = "it is still sealed after it received its key"
+_STILL_SEALED = "the server is still sealed after receiving its key"
 
 
 class HttpServerSetup:
@@ -95,7 +95,7 @@ class HttpServerSetup:
     def ask_mount(self, mount: Mount) -> str:
         """Every plugin answers `path-help` by itself, whatever its type, and calls nobody for that."""
         path = mount.full_path
-        reply = self._call(f"ask the drill's server for {path}", "GET", f"/v1/{quote(path)}?help=1")
+        reply = self._call(f"query {path} on the drill's server", "GET", f"/v1/{quote(path)}?help=1")
         return "" if reply.status == 200 else reply.describe()
 
     def read_secret(self, mount: Mount, name: str) -> Mapping[str, Any] | None:
@@ -107,10 +107,10 @@ class HttpServerSetup:
         if reply.status == 404:
             return None
         if reply.status != 200:
-            raise DrillFailedError(doing, f"it answers {reply.describe()}")
+            raise DrillFailedError(doing, f"the server returned {reply.describe()}")
         body: Any = reply.decode()
         if "data" not in body:  # `call` reads no more
-            raise DrillInconclusiveError(doing, "its answer is over 1 MiB: choose a smaller secret")
+            raise DrillInconclusiveError(doing, "the response is larger than 1 MiB: choose a smaller secret")
         fields: dict[str, Any] = body["data"]["data"] if mount.version == 2 else body["data"]
         return fields
 
@@ -118,7 +118,7 @@ class HttpServerSetup:
         """The JSON of the response. Raises DrillFailedError if the call fails."""
         reply = self._call(doing, method, path, body)
         if reply.status not in (200, 204):
-            raise DrillFailedError(doing, f"it answers {reply.describe()}")
+            raise DrillFailedError(doing, f"the server returned {reply.describe()}")
         return reply.decode()
 
     def _call(self, doing: str, method: str, path: str, body: Mapping[str, object] | None = None) -> Reply:

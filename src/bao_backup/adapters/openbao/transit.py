@@ -40,7 +40,9 @@ class TransitSealKey:
             if reply is not None and reply.status == 200:
                 return self._read(reply)
             if reply is not None and reply.status != 400:  # 400: the key exists, but is not the right one
-                raise KeyServiceError(self._doing, f"it answers {reply.describe((self._token, ciphertext))}")
+                raise KeyServiceError(
+                    self._doing, f"the server returned {reply.describe((self._token, ciphertext))}"
+                )
         return None
 
     @property
@@ -54,7 +56,7 @@ class TransitSealKey:
         try:
             return call(connection, "POST", path, token=self._token, body={"ciphertext": ciphertext})
         except ServerUntrustedError as error:
-            raise KeyServiceError(self._doing, error.why, hint="name its CA with --transit-ca") from None
+            raise KeyServiceError(self._doing, error.why, hint="pass its CA with --transit-ca") from None
         except (OSError, http.client.HTTPException) as error:
             raise KeyServiceError(self._doing, explain(error, self._settings.connect_seconds)) from None
 
@@ -64,4 +66,4 @@ class TransitSealKey:
         try:
             return b64decode(text if isinstance(text, str) else "?", validate=True)
         except Base64Error:
-            raise KeyServiceError(self._doing, "it answers 200 without a plain text") from None
+            raise KeyServiceError(self._doing, "the server returned 200 without a plaintext") from None

@@ -44,12 +44,12 @@ class Gaps:
     def warnings(self) -> list[str]:
         """One sentence for each kind of gap that is no damage."""
         found = [
-            f"the sealed namespace {path} is left out; --namespace-keys {path[:-1]}=FILE opens it"
+            f"the sealed namespace {path} is skipped; to open it, pass --namespace-keys {path[:-1]}=FILE"
             for path in sorted(self.closed)
         ]
         if self.wrapped:
             count = count_in_words(self.wrapped, "record")
             found.append(f"cannot read {count} with Vault Enterprise's seal wrap, which is not supported")
         if self.unknown:
-            found.append(f"cannot read {count_in_words(self.unknown, 'record')} of unknown form")
+            found.append(f"cannot read {count_in_words(self.unknown, 'record')} of unknown format")
         return found

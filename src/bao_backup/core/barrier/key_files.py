@@ -43,7 +43,7 @@ _NOISE = re.compile(r"^```[a-z]*$|^\ufffd{2}|\x00", re.MULTILINE)
 _HEX_SHARE = re.compile(r"[0-9a-f]{66}")
 _MALFORMED = Wrapping(
     "is not 32 or 33 bytes in hex or base64",
-    "give one share a line, as operator init printed it, and begin other lines with #",
+    "put one share on each line, as operator init printed it, and begin other lines with #",
 )
 
 
@@ -70,12 +70,14 @@ def find_shares(
         why = str(error) if isinstance(error, LimitError) else Limit.DEPTH
         raise KeysUnusableError(_READ, why, hint=_MALFORMED.hint) from None
     if len(found) > MOST_KEYS:
-        why = f"it is too large: the limit is {MOST_KEYS:,} keys"
-        raise KeysUnusableError(_READ, why, hint="check that it is the right file")
+        why = f"the input is too large: the limit is {MOST_KEYS:,} keys"
+        raise KeysUnusableError(_READ, why, hint="check that this is the right file")
     wanted = [each for each in found if not each.recovery]
     if found and not wanted and not recovery:
         why = "these are recovery keys, which cannot open a backup: the cluster has an automatic seal"
-        raise KeysUnusableError(_READ, why, hint="use the option of that seal, as --static-key or --transit")
+        raise KeysUnusableError(
+            _READ, why, hint="use the option for that seal, such as --static-key or --transit"
+        )
     shares: list[bytes | KeysUnusableError] = []
     for number, each in enumerate(wanted or found, 1):
         if isinstance(each.key, Wrapping):
@@ -85,7 +87,7 @@ def find_shares(
         else:
             shares.append(each.key)
     if not shares:
-        raise KeysUnusableError(_READ, "there is none", hint="give one share a line")
+        raise KeysUnusableError(_READ, "the input contains no keys", hint="put one share on each line")
     return shares
 
 
@@ -113,8 +115,8 @@ def _entries_of(fields: Mapping[str, object]) -> Mapping[str, object]:
         try:
             return {**{name: b64decode(str(text)) for name, text in data.items()}, **plain}
         except ValueError:
-            hint = "give the Secret as kubectl get -o yaml prints it"
-            raise KeysUnusableError(_READ, "the data of the Secret is not base64", hint=hint) from None
+            hint = "pass the Secret as kubectl get -o yaml prints it"
+            raise KeysUnusableError(_READ, "the Secret's data is not base64", hint=hint) from None
     if "kind" in fields and "apiVersion" in fields:
         return {"items": fields.get("items")}
     for name in (*_UNSEAL_LISTS, *_RECOVERY_LISTS):
@@ -171,8 +173,11 @@ def _in_text(text: str, name: str, load_yaml: LoadYaml) -> Iterable[_Found]:
         else:
             documents = list(_json_documents(text)) or None
     except ValueError as error:
-        why = f"{name or 'it'} is not the JSON of operator init, nor other valid JSON or YAML: {error}"
-        hint = "give the whole output of the command, or one share a line"
+        why = (
+            f"{name or 'the input'} is neither the JSON output of operator init nor other valid JSON or "
+            f"YAML: {error}"
+        )
+        hint = "pass the complete output of the command, or one share on each line"
         raise KeysUnusableError(_READ, why, hint=hint) from None
     if documents is None:
         return _in_lines(text, name)

@@ -52,5 +52,5 @@ def read_static_key(raw: bytes) -> bytes:
         return raw
     key = decode_key_text(decode_text(raw, "replace"))
     if key is None or len(key) != KEY_SIZE:
-        raise KeysUnusableError("read the static key", "it is not 32 bytes, raw or in hex or base64")
+        raise KeysUnusableError("read the static key", "the key is not 32 bytes (raw, hex or base64)")
     return key

@@ -57,11 +57,13 @@ def wrapping_of_word(word: str) -> Wrapping | None:
         except ValueError:
             continue
         if _PGP.match(inner):
-            return Wrapping(_BY_PGP, f"its holder decrypts it: {command} < FILE | gpg -dq; echo")
+            return Wrapping(_BY_PGP, f"ask its holder to decrypt it: {command} < FILE | gpg -dq; echo")
         if inner.startswith(_AGE):
-            return Wrapping(_BY_AGE, f"its holder decrypts it: {command} < FILE | age -d -i IDENTITY; echo")
+            return Wrapping(
+                _BY_AGE, f"ask its holder to decrypt it: {command} < FILE | age -d -i IDENTITY; echo"
+            )
         words = re.findall(r"[A-Za-z0-9+/]{43,}=?", decode_text(inner, "replace"))
         if any(decode_key_text(each) for each in words):
-            hint = f"decode it once: {command} < FILE; echo. A whole Kubernetes Secret is read as it is"
+            hint = f"decode it once: {command} < FILE; echo. A complete Kubernetes Secret needs no decoding"
             return Wrapping("is encoded twice", hint)
     return None

@@ -23,9 +23,9 @@ from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY, read_sea
 from bao_backup.core.snapshot.seal_blob import SealBlob, read_seal_blobs
 from bao_backup.core.values import Value
 
-SEAL_WRAP_HINT = "the backup is not checked: to read it, restore it into Vault Enterprise with the same seal"
+SEAL_WRAP_HINT = "the backup was not checked; to read it, restore it into Vault Enterprise with the same seal"
 _UNKNOWN_HINT = (
-    "the backup is not checked: a newer bao-backup may know the format, and a server can restore it"
+    "the backup was not checked; a newer bao-backup may support the format, and a server can restore it"
 )
 _NAMESPACE = re.compile(rb"namespaces/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/")
 
@@ -100,14 +100,14 @@ def check_supported(barrier: SealedBarrier, doing: str) -> None:
     """Raise SealUnsupportedError if no key can open this barrier here."""
     form = form_of(KEYRING_PATH, barrier.keyring)
     if form is Form.SEAL_WRAPPED:
-        why = "Vault Enterprise has wrapped its keyring with the seal, and seal wrap is not supported"
+        why = "the keyring uses Vault Enterprise's seal wrap, which is not supported"
         raise SealUnsupportedError(doing, why, hint=SEAL_WRAP_HINT)
     if not barrier.keyring:
-        raise SealUnsupportedError(doing, "it has no keyring", hint=_UNKNOWN_HINT)
+        raise SealUnsupportedError(doing, "the backup has no keyring", hint=_UNKNOWN_HINT)
     if form is not Form.BARRIER:
-        raise SealUnsupportedError(doing, "its keyring has an unknown format", hint=_UNKNOWN_HINT)
+        raise SealUnsupportedError(doing, "the keyring has an unknown format", hint=_UNKNOWN_HINT)
     if not barrier.blobs:
-        why = "it stores no root key, as clusters do that were initialised before Vault 1.3"
+        why = "the backup has no stored root key, which is typical of clusters initialised before Vault 1.3"
         raise SealUnsupportedError(doing, why, hint="rekey the cluster, and take a new backup")
 
 
@@ -116,13 +116,13 @@ def open_barrier(barrier: SealedBarrier, unsealed: bytes, aes: AesGcm) -> Keyrin
 
     Raises RecordsUnreadableError if the keyring fails its authentication, else SealUnsupportedError.
     """
-    doing = "open the barrier of the backup"
+    doing = "decrypt the backup"
     root_key = read_root_key(unsealed)
     if root_key is None:
-        raise SealUnsupportedError(doing, "its root key has an unknown format", hint=_UNKNOWN_HINT)
+        raise SealUnsupportedError(doing, "the root key has an unknown format", hint=_UNKNOWN_HINT)
     keyring = open_keyring(barrier.keyring, root_key, aes, barrier.prefix)
     if keyring is not None:
         return keyring
     if decrypt_keyring(barrier.keyring, root_key, aes, barrier.prefix) is None:
-        raise RecordsUnreadableError(doing, "the keys are right, but its keyring fails its authentication")
-    raise SealUnsupportedError(doing, "its keyring has an unknown format", hint=_UNKNOWN_HINT)
+        raise RecordsUnreadableError(doing, "the keys are correct, but the keyring fails authentication")
+    raise SealUnsupportedError(doing, "the keyring has an unknown format", hint=_UNKNOWN_HINT)

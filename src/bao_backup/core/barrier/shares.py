@@ -33,8 +33,13 @@ def find_seal_key(
     else:
         if next(choices, None) is None:
             return None
-        why = f"{COMBINATION_LIMIT:,} choices of {threshold} keys do not open the seal, and there are more"
-        raise KeysUnusableError(_DOING, why, hint="leave out the keys that may be of another cluster or time")
+        why = (
+            f"none of {COMBINATION_LIMIT:,} combinations of {threshold} keys opens the seal, and there are "
+            "too many to try them all"
+        )
+        raise KeysUnusableError(
+            _DOING, why, hint="remove keys that may belong to another cluster, or to another rekey"
+        )
     right, wrong, repeated = list[int](), list[int](), list[int]()
     for position, share in enumerate(shares, 1):
         if share not in chosen and _combine((share, *chosen[1:])) != key:
@@ -60,8 +65,8 @@ def check_whole_keys(opens: Sequence[bool]) -> KeyCheck:
 def _candidates(shares: Sequence[bytes], threshold: int) -> list[bytes]:
     """The different shares that have the right size. Raises KeysUnusableError if they are too few."""
     if len(shares) < threshold:
-        why = f"{len(shares)} of the {threshold} that are needed are there"
-        raise KeysUnusableError(_DOING, why, hint="add the missing ones")
+        why = f"got only {len(shares)} of the {threshold} required"
+        raise KeysUnusableError(_DOING, why, hint="add the missing keys")
     size = KEY_SIZE if threshold == 1 else KEY_SIZE + 1
     candidates = [share for share in dict.fromkeys(shares) if len(share) == size]
     if len(candidates) >= threshold:
@@ -72,7 +77,7 @@ def _candidates(shares: Sequence[bytes], threshold: int) -> list[bytes]:
     faults = ((unfit, f"not {size} bytes long"), (repeated, "repeated"))
     why = ", and ".join(describe_keys(positions, state) for positions, state in faults if positions)
     needed = count_in_words(threshold, "different key")
-    raise KeysUnusableError(_DOING, why, hint=f"give {needed} of the cluster that made the backup")
+    raise KeysUnusableError(_DOING, why, hint=f"provide {needed} of the cluster that made the backup")
 
 
 def _choices(shares: Sequence[bytes], threshold: int) -> Iterator[tuple[bytes, ...]]:

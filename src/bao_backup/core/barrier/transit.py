@@ -25,15 +25,15 @@ def parse_transit_url(url: str) -> TransitKey:
 
     Plain HTTP is only accepted for this machine: it would expose the token and the root key.
     """
-    doing = "read the address of the transit key"
-    hint = "write it as https://bao.example:8200/transit/KEY"
+    doing = "parse the URL of the transit key"
+    hint = "use the form https://bao.example:8200/transit/KEY"
     try:
         parts = urlsplit(url)
     except ValueError:
-        raise ConfigurationError(doing, "it is not a URL", hint=hint) from None
+        raise ConfigurationError(doing, "the value is not a URL", hint=hint) from None
     mount, _, name = parts.path.strip("/").rpartition("/")
     if not mount or not name or parts.query or parts.fragment:
-        raise ConfigurationError(doing, "it does not end in the mount and the key's name", hint=hint)
+        raise ConfigurationError(doing, "the URL does not end with the mount and the key name", hint=hint)
     address = check_confidential(f"{parts.scheme}://{parts.netloc}")
     return TransitKey(address=address, mount=mount, name=name)
 
@@ -42,6 +42,6 @@ def check_confidential(address: str) -> str:
     """Check the address of a key service. Raises ConfigurationError for plain HTTP to another machine."""
     endpoint = parse_address(address)
     if is_exposed(endpoint.address):
-        why = "plain HTTP would show keys to everybody on the way"
+        why = "plain HTTP would expose keys to anyone on the network path"
         raise ConfigurationError(f"use the key service at {address}", why, hint="use https")
     return endpoint.address

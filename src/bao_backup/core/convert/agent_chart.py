@@ -59,7 +59,7 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
         conversion.note_service_account(values)
     for secret in conversion.secrets.values():
         secret.update({key: _in_the_pod(value, variables) for key, value in secret.items()})
-    why = "these variables may have replaced any setting, also where backups go"
+    why = "these variables may have overridden any setting, including where backups are stored"
     conversion.drop(pod, "extraEnvFrom", why=why)
     conversion.drop(pod, "extraVolumes", "initContainer", "resources", why=OF_THE_POD)
 
@@ -95,7 +95,8 @@ def _take_local(conversion: Conversion, storages: dict[str, Any], place: str) ->
         return ""
     storages["local"] = {"path": local.get("path")}
     return (
-        f"{place}.volume: not carried over: mount a lasting volume with jobTemplate.volumes and volumeMounts"
+        f"{place}.volume: not carried over: mount a persistent volume with jobTemplate.volumes and "
+        "volumeMounts"
     )
 
 

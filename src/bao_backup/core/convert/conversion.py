@@ -17,11 +17,11 @@ from bao_backup.core.plain_http import is_exposed
 from bao_backup.core.schedule.duration import format_duration
 
 #: Why settings are not carried over.
-NAMES = "all backups have the same form of name"
-VERIFIED = "certificates are always verified; name the server's CA in spec.connection.caFile or caSecretRef"
-NO_TIMEOUT = "a backup may take as long as spec.backup.activeDeadlineSeconds says, 4 hours by default"
+NAMES = "backup names have a fixed format"
+VERIFIED = "certificates are always verified; set the server's CA in spec.connection.caFile or caSecretRef"
+NO_TIMEOUT = "the timeout of a backup is spec.backup.activeDeadlineSeconds, 4 hours by default"
 UNKNOWN = "bao-backup has no such setting"
-OF_THE_POD = "it belongs to the agent's pod; add what runs need to spec.backup.jobTemplate"
+OF_THE_POD = "it configures the agent's pod; add what runs need to spec.backup.jobTemplate"
 
 #: Stands for a value that is not known. No bucket, path or URL has this form, so the document is refused
 #: until somebody has filled it in.
@@ -63,7 +63,7 @@ def secret_value(text: str) -> SecretValue:
     if text.startswith(_FILE):
         return SecretValue(file=text.removeprefix(_FILE))
     if _TEMPLATE.fullmatch(text):
-        return SecretValue(source="what the template put in its place")
+        return SecretValue(source="the value that the template inserted")
     return SecretValue(text=text)
 
 
@@ -145,7 +145,7 @@ class Conversion:
         why = f"{settings.place(name)}: its value came from {source}"
         if needed:
             return self.fill_in(why, field)
-        self.note(f"{why}; write it into {field}", field)
+        self.note(f"{why}; set it in {field}", field)
         return ""
 
     def servers(self, named: tuple[str, ...], default: str = "") -> tuple[str, ...]:
@@ -159,7 +159,7 @@ class Conversion:
         why = "the configuration names no server"
         if not (self.shell or default):
             return (self.fill_in(why, ADDRESSES),)
-        source = "BAO_ADDR or VAULT_ADDR of this shell" if self.shell else "the tool's default"
+        source = "BAO_ADDR or VAULT_ADDR from this shell" if self.shell else "the tool's default"
         self.note(f"{ADDRESSES}: {why}, so this is {source}", ADDRESSES)
         return self.shell or (default,)
 
@@ -170,7 +170,7 @@ class Conversion:
             account.ignore(name)
         why = "runs have their own ServiceAccount: bind the role to it, as `bao-backup policy server` shows"
         self.note(f"{AUTH}: {why}", AUTH)
-        self.drop(account, "annotations", why="give a cloud's identity in target.workloadIdentity or roleArn")
+        self.drop(account, "annotations", why="set a cloud identity in target.workloadIdentity or roleArn")
 
     def secret(self, name: str, values: dict[str, SecretValue]) -> dict[str, str]:
         """Keep a Secret, and return the reference to it."""
@@ -210,8 +210,8 @@ class Conversion:
             if is_exposed(target["endpoint"]):
                 target["allowInsecure"] = self._allow_insecure(f"{TARGET}.endpoint")
         if target.get("bucket", FILL_IN) != FILL_IN and "credentialsSecretRef" not in target:
-            why = "the old tool had variables such as AWS_ACCESS_KEY_ID, or an identity of the cloud"
-            self.note(f"{TARGET}: there are no credentials: {why}; runs need one of them, too", TARGET)
+            why = "the old tool used variables such as AWS_ACCESS_KEY_ID, or a cloud identity"
+            self.note(f"{TARGET}: there are no credentials: {why}; runs need one of these too", TARGET)
         backup = {"schedule": schedule, **login, "target": target}
         if any(retention.values()):
             backup["retention"] = retention
@@ -235,5 +235,7 @@ class Conversion:
 
     def _allow_insecure(self, field: str) -> bool:
         """Allow plain HTTP, as the other tool does, with a note about the risk."""
-        self.note(f"{field}: plain HTTP shows the credentials to everybody on the way: use https", field)
+        self.note(
+            f"{field}: plain HTTP exposes the credentials to anyone on the network path: use https", field
+        )
         return True

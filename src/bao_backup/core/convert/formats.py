@@ -66,13 +66,13 @@ def _recognise(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
             return converter, settings
     charts = _find_charts(content, "", _DEEPEST)
     if len(charts) > 1:
-        why = f"it has the values of {len(charts)} charts"
-        raise ConfigurationError(DOING, why, hint="put the values of one into a file of their own")
+        why = f"the file has the values of {len(charts)} charts"
+        raise ConfigurationError(DOING, why, hint="put the values of one chart in a separate file")
     if charts:
         return charts[0]
     if _has(content.get("vault"), "auth", "nodes", "url"):
         return convert_snapshot_agent, settings  # the rest was in its environment
-    raise ConfigurationError(DOING, EXPECTED, hint="name the file with one of them")
+    raise ConfigurationError(DOING, EXPECTED, hint="pass a file in one of these formats")
 
 
 def _find_charts(content: Mapping[str, Any], path: str, depth: int) -> list[tuple[Converter, Settings]]:

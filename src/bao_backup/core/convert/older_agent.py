@@ -78,7 +78,7 @@ def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str,
     mount = settings.text("k8s_auth_path") or settings.text("vault_auth_path")
     if settings.text("vault_auth_method") in ("k8s", "kubernetes"):
         conversion.drop(
-            settings, "role_id", "secret_id", "approle", why="the agent uses the login by Kubernetes"
+            settings, "role_id", "secret_id", "approle", why="the agent uses the Kubernetes auth method"
         )
         fields: dict[str, Any] = {"method": AuthMethod.KUBERNETES.value, "role": role}
     else:

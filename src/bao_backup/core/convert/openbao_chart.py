@@ -64,7 +64,7 @@ class _Job:
         if variable in self.variables:
             return self.conversion.plain(self.variables, variable, field, needed=True)
         if not is_given and name in ("s3Host", "s3Uri"):
-            self.conversion.note(f"{place}: it is not set, so this is the chart's default, {default}", field)
+            self.conversion.note(f"{place}: not set, so this is the chart's default, {default}", field)
         return self.conversion.plain(self.config, name, field, needed=True) if is_given else default
 
 
@@ -72,7 +72,10 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
     """Convert the agent's part of the values. The other parts only say where the servers are."""
     agent = values.section("snapshotAgent")
     if not agent.flag("enabled"):
-        conversion.note(f"{agent.place('enabled')}: the agent is off in these values, but the document is on")
+        conversion.note(
+            f"{agent.place('enabled')}: the agent is disabled in these values, but the document enables "
+            "backups"
+        )
     job = _Job(conversion, agent)
     login = {"method": "kubernetes", "role": job.text("baoRole", f"{AUTH}.role")}
     if (mount := job.text("baoAuthPath", f"{AUTH}.mountPath").strip("/")) != "kubernetes":
@@ -93,7 +96,7 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
     conversion.drop(
         job.config, "baoNamespace", "baoAuthNamespace", why="log in to the root namespace", field=AUTH
     )
-    conversion.drop(job.config, "tokenPath", why="each run gets a token of its ServiceAccount", field=AUTH)
+    conversion.drop(job.config, "tokenPath", why="each run gets a token for its ServiceAccount", field=AUTH)
     conversion.drop(job.variables, "BAO_CACERT", "BAO_SKIP_VERIFY", why=VERIFIED, field="spec.connection")
     conversion.drop(agent, "extraVolumes", "extraVolumeMounts", "resources", "tolerations", why=OF_THE_POD)
     conversion.drop(agent, "annotations", "securityContext", why=OF_THE_POD)
@@ -129,7 +132,8 @@ def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
     if prefix.strip("/"):
         target["pathPrefix"] = prefix.strip("/")
     why = (
-        "the agent's cleanup does not expect folders beside its snapshots: while it runs, use another prefix"
+        "the agent's cleanup does not expect folders next to its snapshots: use a different prefix while the "
+        "agent still runs"
     )
     conversion.note(f"{TARGET}.pathPrefix: {why}", f"{TARGET}.pathPrefix")
     options = dict(_OPTION.findall(job.text("s3cmdExtraFlag", TARGET)))
@@ -150,7 +154,7 @@ def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
         elif option == "--no-check-certificate":
             target["insecureSkipVerify"] = True
             conversion.note(
-                f"{place}: {option} is carried over; better give the store's CA as caCert", TARGET
+                f"{place}: {option} is carried over; it is safer to add the store's CA as caCert", TARGET
             )
         elif option not in _WITHOUT_EFFECT:
             conversion.note(f"{place}: {option}: not carried over", TARGET)

@@ -65,7 +65,7 @@ class Settings:
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, str | int | float):
-            self._refuse(name, "expected a text")
+            self._refuse(name, "expected a string")
             return default
         return str(value).strip() or default
 
@@ -75,7 +75,7 @@ class Settings:
         value = value.split(",") if isinstance(value, str) else value
         if isinstance(value, list) and all(isinstance(each, str) for each in value):
             return tuple(each.strip() for each in value)
-        self._refuse(name, "expected a list of texts")
+        self._refuse(name, "expected a list of strings")
         return ()
 
     def flag(self, name: str, *, default: bool = False) -> bool:
@@ -93,7 +93,7 @@ class Settings:
         if re.fullmatch(r"[0-9]{1,18}", text):
             return int(text)
         if text:
-            self._refuse(name, "expected a whole number")
+            self._refuse(name, "expected an integer")
         return 0 if name in self else default
 
     def seconds(self, name: str, default: int) -> int:
@@ -107,7 +107,7 @@ class Settings:
             self._refuse(name, error.why)
             return default
         if seconds < 1:
-            self._refuse(name, "expected at least a second")
+            self._refuse(name, "expected at least one second")
         return seconds if seconds >= 1 else default
 
     def ignore(self, name: str) -> bool:

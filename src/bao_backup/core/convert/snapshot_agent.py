@@ -122,7 +122,7 @@ def _note_variables(conversion: Conversion, storage: Settings, kind: str) -> Non
     for setting, variable in VARIABLES.get(kind, {}).items():
         if setting in _FIELDS and setting not in storage:
             field = f"{TARGET}.{_FIELDS[setting]}"
-            why = f"it is not set, so the agent read {variable}; if that was set, add {field}"
+            why = f"not set, so the agent read {variable}; if that was set, add {field}"
             conversion.note(f"{storage.place(setting)}: {why}", field)
 
 
@@ -177,7 +177,7 @@ def _by_pod(conversion: Conversion, own: Settings) -> dict[str, Any]:
     elif token != _POD_TOKEN:
         place = own.place("jwtToken")
         conversion.note(
-            f"{place}: not carried over: write the path of a file with the token into spec.backup.auth.file",
+            f"{place}: not carried over: set spec.backup.auth.file to the path of a file with the token",
             AUTH,
         )
     return _auth(own, AuthMethod.KUBERNETES, fields)
@@ -190,11 +190,11 @@ def _by_cloud(conversion: Conversion, own: Settings, method: AuthMethod) -> dict
             fields["audience"] = own.text("iamServerIdHeader")
             fields["region"] = conversion.plain(own, "region", "spec.backup.auth.region")
             own.ignore("ec2SignatureType")
-            conversion.drop(own, "ec2Nonce", why="the login is by IAM: make a role with auth_type=iam")
+            conversion.drop(own, "ec2Nonce", why="the login uses IAM: create a role with auth_type=iam")
         case AuthMethod.AZURE:
             fields["audience"] = own.text("resource", _AZURE_RESOURCE)
         case _:
-            why = "the login has the identity of the run's pod or machine"
+            why = "the login uses the identity of the run's pod or machine"
             conversion.drop(own, "serviceAccountEmail", why=why)
     return _auth(own, method, {name: value for name, value in fields.items() if value})
 
@@ -217,7 +217,8 @@ def _other_s3(conversion: Conversion, settings: Settings, secret: str) -> dict[s
         target["insecureSkipVerify"] = True
         place = settings.place("skipSSLVerify")
         conversion.note(
-            f"{place}: carried over; better add the store's CA to the Secret {secret} as caCert", TARGET
+            f"{place}: carried over; it is safer to add the store's CA to the Secret {secret} as caCert",
+            TARGET,
         )
     if "credentialsSecretRef" not in target:
         variables = {

@@ -62,7 +62,8 @@ def folder_target(conversion: Conversion, settings: Settings, path: str) -> dict
     folder = required(conversion, settings, path, f"{TARGET}.path")
     if folder != FILL_IN and not folder.startswith("/"):
         why = (
-            f"{settings.place(path)}: the path is not absolute: {folder} was below the tool's working folder"
+            f"{settings.place(path)}: the path is not absolute: {folder} was relative to the tool's working "
+            "directory"
         )
         folder = conversion.fill_in(why, f"{TARGET}.path")
     return {"provider": Provider.FILE.value, "path": folder.rstrip("/") or "/"}
@@ -76,7 +77,7 @@ def unknown_target(conversion: Conversion, why: str) -> dict[str, Any]:
 def required(conversion: Conversion, settings: Settings, name: str, field: str) -> str:
     """A setting that a field needs. FILL_IN, with a note, if it is not known."""
     text = conversion.plain(settings, name, field, needed=True)
-    return text or conversion.fill_in(f"{settings.place(name)}: it is missing", field)
+    return text or conversion.fill_in(f"{settings.place(name)}: the setting is missing", field)
 
 
 def with_scheme(endpoint: str, *, no_tls: bool = False) -> str:
@@ -125,7 +126,7 @@ def join_storages(conversion: Conversion, name: str, periods: Mapping[str, int])
     for kind in others:
         own = documents[kind]["spec"]["backup"]
         if (prefix := own["target"].pop("pathPrefix", "")) != backup["target"].get("pathPrefix", ""):
-            why = f"copies keep their keys, so they have the prefix of {first}, and not {prefix or 'none'}"
+            why = f"copies keep their keys, so they use the prefix of {first} instead of {prefix or 'none'}"
             conversion.note(f"{fields[kind]}: {why}", fields[kind], 0)
         entry = {"name": kind, "fallback": True, "target": own["target"]}
         if periods[kind] != periods[first]:
@@ -135,5 +136,5 @@ def join_storages(conversion: Conversion, name: str, periods: Mapping[str, int])
             reach = {"maxAge": format_duration(timedelta(seconds=count * periods[kind]))}
             entry["retention"] = reach if "schedule" in entry else own["retention"]
         backup["secondaryTargets"].append(entry)
-    what = f"{first} is the primary target; the others get a copy of each backup, and take it if that fails"
+    what = f"{first} is the primary target; the others get a copy of each backup, and take over if it fails"
     conversion.note(f"{_SECONDARY}: {what}; a fallback is trusted like the primary target", _SECONDARY, 0)

@@ -65,7 +65,9 @@ def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: s
         "spec.backup.tokenSecretRef",
     )
     conversion.drop(settings, "file_prefix", why=NAMES)
-    conversion.drop(settings, "autoload_enabled", why="`bao-backup secrets` reads single secrets of a backup")
+    conversion.drop(
+        settings, "autoload_enabled", why="`bao-backup secrets` reads individual secrets from a backup"
+    )
     conversion.add(
         name,
         conversion.servers(()),
@@ -79,7 +81,7 @@ def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: s
 
 
 def _local(conversion: Conversion, settings: Settings, _: str) -> dict[str, Any]:
-    why = "there is no limit on the space; spec.backup.retention limits the number of backups"
+    why = "there is no size limit; spec.backup.retention limits the number of backups"
     conversion.drop(settings, "local_max_space", why=why)
     return folder_target(conversion, settings, "path_prefix")
 
@@ -104,7 +106,7 @@ def _azure(conversion: Conversion, settings: Settings, secret: str) -> dict[str,
     ):
         why = f"{settings.place('azure_blob_environment')}: the account is not in the public cloud"
         target["endpoint"] = conversion.fill_in(why, f"{TARGET}.endpoint")
-    why = "runs take the identity of their machine or pod, or AZURE_CLIENT_ID (docs/how-to/azure.md)"
+    why = "runs use the identity of their machine or pod, or AZURE_CLIENT_ID"
     if settings.text("azure_auth_mode") not in ("", "shared"):
         conversion.drop(settings, "azure_auth_mode", why=why)
     conversion.drop(settings, "azure_client_id", why=why)

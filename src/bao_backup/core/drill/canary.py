@@ -28,13 +28,13 @@ class LocatedCanary(NamedTuple):
         """Compare the fields that a server returned, or None. Raises CanaryError."""
         doing = f"read the canary {self.canary.path} from the restored server"
         if data is None and self.mount.version == 2 and self.name.startswith("data/"):
-            hint = "write the path as for bao kv get, without data/"
+            hint = "use the same path as for bao kv get, without data/"
             raise CanaryError(doing, "there is no such secret", hint=hint)
         if data is None:
             raise CanaryError(doing, "there is no such secret")
         # The digest is not shown: a short value could be guessed from it.
         if self.canary.sha256 and secret_digest(data) != self.canary.sha256:
-            raise CanaryError(doing, "its fields do not have the expected digest")
+            raise CanaryError(doing, "the secret does not have the expected digest")
 
 
 def parse_canary(text: str) -> Canary:
@@ -42,8 +42,10 @@ def parse_canary(text: str) -> Canary:
     path, separator, digest = text.partition("=")
     path, digest = path.strip("/ "), digest.strip().lower()
     if not path or (separator and not _DIGEST.fullmatch(digest)):
-        hint = "write PATH, or PATH=SHA256 with 64 hexadecimal digits"
-        raise ConfigurationError("read a canary", "it is neither a path nor a path with a digest", hint=hint)
+        hint = "use PATH, or PATH=SHA256 with 64 hexadecimal digits"
+        raise ConfigurationError(
+            "parse a canary", "the value is neither a path nor a path with a digest", hint=hint
+        )
     return Canary(path=path, sha256=digest)
 
 

@@ -93,15 +93,19 @@ class Survey:
     def not_checked(self) -> list[str]:
         """What the drill leaves out before it starts a server, for people."""
         notes = [
-            f"the sealed namespace {path}: give its keys with --namespace-keys"
+            f"the sealed namespace {path}: pass its keys with --namespace-keys"
             for path in self.sealed_namespaces
         ]
         if self._unknown_mounts:
-            notes.append(f"{count_in_words(self._unknown_mounts, 'mount record')} of unknown form: not asked")
+            notes.append(
+                f"{count_in_words(self._unknown_mounts, 'mount record')} of unknown format: not queried"
+            )
         if self._audit_devices:
-            notes.append(f"{count_in_words(self._audit_devices, 'audit device')}: out of the server's reach")
+            notes.append(
+                f"{count_in_words(self._audit_devices, 'audit device')}: unreachable from the isolated server"
+            )
         if self._quotas:
-            notes.append(f"{count_in_words(self._quotas, 'quota')}: the drill's requests would be refused")
+            notes.append(f"{count_in_words(self._quotas, 'quota')}: would reject the drill's requests")
         return notes
 
     def not_served(self) -> list[str]:
@@ -109,7 +113,7 @@ class Survey:
         plugins = [mount for mount in self.mounts if mount.external or mount.type in self.plugins]
         counts = {"audit device": self._audit_devices, "quota": self._quotas}
         return [
-            *(f"the sealed namespace {path}: give --namespace-keys" for path in self.sealed_namespaces),
+            *(f"the sealed namespace {path}: pass --namespace-keys" for path in self.sealed_namespaces),
             *([f"the mounts of external plugins: {_names(plugins)}"] if plugins else []),
             *(count_in_words(count, what) for what, count in counts.items() if count),
         ]
@@ -123,12 +127,12 @@ class Survey:
         own = [mount for mount in refusals if mount.type == _ONLY_IN_VAULT]
         failed = [mount for mount in refusals if mount not in {*external, *own}]
         if failed:
-            why = f"{server} does not serve {len(failed)} of {len(self.mounts)}: {_names(failed)}"
-            why += f"; not checked, as external plugins: {_names(external)}" if external else ""
+            why = f"{server} does not serve {len(failed)} of {len(self.mounts)} mounts: {_names(failed)}"
+            why += f"; external plugins, not checked: {_names(external)}" if external else ""
             details = "\n".join(f"{_names([mount])}: {answer}" for mount, answer in refusals.items())
-            raise MountsNotServedError("ask each mount of the backup", why, details=details)
-        notes = [f"{_names(external)}: a drill runs no external plugins"] if external else []
-        return notes + ([f"{_names(own)}: built into Vault 2, and not into {server}"] if own else [])
+            raise MountsNotServedError("query every mount of the backup", why, details=details)
+        notes = [f"{_names(external)}: drills do not run external plugins"] if external else []
+        return notes + ([f"{_names(own)}: built into Vault 2, but not into {server}"] if own else [])
 
 
 def _names(mounts: list[Mount]) -> str:

@@ -148,9 +148,9 @@ _OF_NAMESPACE: _Table = {
     "sys/quotas/": Area("sys/quotas/", "the quotas"),
     "sys/config/cors": Area("sys/config/cors", "the CORS settings"),
     "sys/audited-headers-config/": Area("sys/config/auditing/", "the audited headers"),
-    "sys/ui": Area("sys/config/ui/", "the settings of the UI"),
+    "sys/ui": Area("sys/config/ui/", "the UI settings"),
     "core/plugin-": Area("sys/plugins/", "the registered plugins"),
-    "core/raft/autopilot/configuration": Area("sys/storage/raft/autopilot/", "the settings of autopilot"),
+    "core/raft/autopilot/configuration": Area("sys/storage/raft/autopilot/", "the autopilot settings"),
     **dict.fromkeys(f"core/{name}" for name in _OF_CORE.split()),
     # Salts of audit devices, Raft's own records, and what a disabled mount has not yet deleted.
     **dict.fromkeys(("audit/", "autopilot/", "raftchunking/", "logical/", "auth/")),

@@ -19,7 +19,7 @@ from bao_backup.core.text import count_in_words
 
 #: Logins that the warnings of one auth method name.
 _MAX_NAMED = 20
-_LATER = "it is tied to {}, the accessor of a disabled method that the backup does not know"
+_LATER = "it refers to {}, the accessor of a disabled method that is not in the backup"
 
 
 class Method(NamedTuple):
@@ -105,27 +105,27 @@ def plan_bindings(method: Method, stored: StoredIdentities, server: Survey) -> B
                 bindings.aliases.append(alias)
             if lost := limits.deleted(holder or alias):
                 gone = "the server no longer has the group, policy or rule"
-                bindings.losses.append(f"{limits.who(alias)} would get in without {', '.join(lost)}: {gone}")
+                bindings.losses.append(f"{limits.who(alias)} could log in without {', '.join(lost)}: {gone}")
         elif lost := [limit for limit in limits.of(alias) if not holder or limit not in limits.of(holder)]:
-            bindings.losses.append(f"{limits.who(alias)} would get in without {', '.join(lost)}: {why}")
+            bindings.losses.append(f"{limits.who(alias)} could log in without {', '.join(lost)}: {why}")
         else:
             bindings.unbound[why] = bindings.unbound.get(why, 0) + 1
             if not bindings.unchecked and limits.is_held(alias):
                 bindings.unchecked = server.directory.why_hidden(alias)
     for rule, why in _match_mfa_rules(method, stored, server, later):
         if why:
-            bindings.losses.append(f"everybody would get in without the MFA rule {rule.name}: {why}")
+            bindings.losses.append(f"all users could log in without the MFA rule {rule.name}: {why}")
         else:
             bindings.mfa_rules.append(rule)
     for name in limits.policies_with_old_accessor():
         new = method.accessor or "the new one"
         bindings.losses.append(
-            f"new users would get in without a restriction in the policy {name}: "
-            f"it names the old accessor; replace {method.old_accessor} with {new} in it"
+            f"new users could log in without a restriction in the policy {name}, which uses the old "
+            f"accessor; replace {method.old_accessor} with {new} in it"
         )
     if stored.unreadable:
         records = count_in_words(stored.unreadable, "record")
-        bindings.losses.append(f"it is not known who would get in: {records} of identities cannot be read")
+        bindings.losses.append(f"cannot tell who could log in: {records} of identities cannot be read")
     bindings.losses = [*dict.fromkeys(bindings.losses)]
     return bindings
 
@@ -143,10 +143,10 @@ def describe(method: Method, bindings: Bindings) -> Iterator[str]:
     """The warnings for the plan."""
     yield from (f"{method.path}: {loss}" for loss in bindings.losses[:_MAX_NAMED])
     if (more := len(bindings.losses) - _MAX_NAMED) > 0:
-        yield f"{method.path}: {more:,} more would get in without their restrictions"
+        yield f"{method.path}: {more:,} more could log in without their restrictions"
     for why, count in bindings.unbound.items():
         aliases = "1 alias is" if count == 1 else f"{count:,} aliases are"
-        yield f"{method.path}: {aliases} not bound again, so logins lose their entities or groups: {why}"
+        yield f"{method.path}: {aliases} not rebound, so logins lose their entities or groups: {why}"
     if why := bindings.unchecked:
         yield (
             f"{method.path} has a new accessor, and restrictions that were added after the backup "
@@ -195,7 +195,7 @@ def _match_aliases(
         if holder and holder.owner == alias.owner:
             why = ""
         elif holder:
-            why = f"another {kind} has this name at the new accessor"
+            why = f"another {kind} already has this name at the new accessor"
         elif alias.accessor in later and alias.id not in held:
             why = _LATER.format(alias.accessor)
         elif server.aliases is None:
@@ -203,7 +203,7 @@ def _match_aliases(
         elif alias.id not in held:
             why = f"the server no longer has the {kind} or its alias"
         elif alias.owner in owners:
-            why = f"the {kind} has another name at the new accessor"
+            why = f"the {kind} has a different name at the new accessor"
         elif alias.of_group and alias.method:
             why = f"a group has only one alias, and {alias.method} uses it"
         elif alias.of_group and method.local:
@@ -238,7 +238,7 @@ def _match_mfa_rules(
             yield rule, server.why_no_mfa_rules
         elif name not in current:
             if not replaced:
-                yield rule, "the server no longer has it"
+                yield rule, "the rule no longer exists on the server"
         elif not applies(current[name], method.accessor):
             yield current[name], method.mismatch or server.denied(rule)
     for name, rule in current.items():

@@ -23,7 +23,7 @@ class UnknownFieldsError(ValueError):
     """A record has settings that this program cannot restore. The message names them, without values."""
 
     def __init__(self, names: Collection[str]) -> None:
-        super().__init__(f"this version does not know its value of {', '.join(sorted(names))}; {UPGRADE}")
+        super().__init__(f"this version does not support its value of {', '.join(sorted(names))}; {UPGRADE}")
 
 
 def is_set(value: Any) -> bool:
@@ -88,7 +88,7 @@ def decode_record(record: bytes | Mapping[str, Any], form: type[T]) -> T:
 
 def unknown_form(name: str, error: Exception | None = None) -> Item:
     """The item for a record that is not understood. Only an UnknownFieldsError is quoted."""
-    why = str(error) if isinstance(error, UnknownFieldsError) else "its record has an unknown form"
+    why = str(error) if isinstance(error, UnknownFieldsError) else "its record has an unknown format"
     return Item(name, absent=why, unreadable=True)
 
 

@@ -138,7 +138,7 @@ def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, 
         notes.append("same value")
     if old.settings != new.settings:
         kind = kind or ChangeKind.CHANGED
-        notes.append("other metadata")
+        notes.append("metadata changed")
     if (old.namespace, old.path) != (new.namespace, new.path):
         kind = kind or ChangeKind.MOVED
         notes.append(f"was {old.namespace}{old.path}")

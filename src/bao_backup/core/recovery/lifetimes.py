@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from bao_backup.core.recovery.item import Item
 
 EXPIRED = (
-    "what has expired since the backup is not restored, as the notes of the plan say; "
-    "to restore such a secret anyway, name it alone, without --recursive"
+    "secrets that have expired since the backup are not restored (see the notes in the plan); to restore one "
+    "anyway, give its own path, without --recursive"
 )
 _RENEWED = (
-    "a restored secret does not keep its deletion time: its lifetime begins anew, or it has none, "
-    "as the notes of the plan say"
+    "a restored secret does not keep its deletion time: its lifetime starts over, or it has none (see the "
+    "notes in the plan)"
 )
 
 
@@ -24,7 +24,7 @@ def in_folder(item: Item, now: datetime) -> Item:
         return item
     if datetime.fromisoformat(item.ends) > now:
         return replace(item, plan_warning=item.plan_warning or _RENEWED)
-    return Item(item.name, ends=item.ends, absent=f"it expired at {item.ends}, after the backup")
+    return Item(item.name, ends=item.ends, absent=f"expired at {item.ends}, after the backup")
 
 
 def named_alone(item: Item, now: datetime) -> Item:

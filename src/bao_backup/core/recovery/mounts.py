@@ -33,8 +33,10 @@ def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
     if "token_type" in config:
         config["token_type"] = _TOKEN_TYPES.get(config["token_type"], config["token_type"])
     body = {name: value for name, value in entry.items() if value} | {"type": mount.type, "config": config}
-    what = f"enables the {mount.type} {'auth method' if is_auth(mount) else 'engine'}, tuned as it was"
-    lost = _NEW_METHOD if is_auth(mount) else "" if mount.is_kv else "leases from before do not come back"
+    what = (
+        f"enables the {mount.type} {'auth method' if is_auth(mount) else 'engine'} with its original tuning"
+    )
+    lost = _NEW_METHOD if is_auth(mount) else "" if mount.is_kv else "earlier leases are not restored"
     note = "; ".join(filter(None, (what, lost)))
     return Item(mount_call(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
 
@@ -44,8 +46,8 @@ def other_lifetimes(mount: Mount, path: str, config: Mapping[str, Any]) -> Itera
     for name, value in mount.lifetimes:
         if (seconds := value // _NANO) != config.get(name, seconds):
             yield (
-                f"warning: {path} lacks the backup's tuning {name}={seconds}s, so what it issues may live "
-                "longer or shorter; tune it yourself: a restore tunes no mount that exists"
+                f"warning: {path} lacks the backup's tuning {name}={seconds}s, so what it issues may have a "
+                "different lifetime; tune it yourself: a restore never tunes an existing mount"
             )
 
 
@@ -72,6 +74,9 @@ def mount_call(mount: Mount) -> str:
 def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
     """The item that creates a namespace, such as "team/a/". Parents come first."""
     parent, slash, name = path[:-1].rpartition("/")
-    note = "creates the namespace; its tokens, token roles, leases, entities, groups and MFA rules stay lost"
+    note = (
+        "creates the namespace; its tokens, token roles, leases, entities, groups and MFA rules are not "
+        "restored"
+    )
     body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)

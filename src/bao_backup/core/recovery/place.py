@@ -48,24 +48,26 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
         namespace: the selected namespace.
     """
     if not recursive and (not name or name.endswith("/")):
-        raise SecretNotInBackupError(f"read {mount.path}{name}", "it names a folder", hint="use --recursive")
+        raise SecretNotInBackupError(
+            f"read {mount.path}{name}", "the path is a folder", hint="use --recursive"
+        )
     if into:
         namespace = "" if into.startswith("/") else namespace
         path, engine = namespace + into.removeprefix("/"), ""
         _check(into)
         if path.endswith("/") and not recursive:
             path += name.rpartition("/")[2]
-        hint = "check the path of --into; bao secrets enable creates an engine"
+        hint = "check the --into path, or create the engine with bao secrets enable"
     else:
         namespace, path, engine = mount.namespace, mount.full_path + name, mount.full_path
-        hint = "if it has moved, use --into; if it was disabled by accident, --enable enables it again"
+        hint = "if it has moved, use --into; if it was disabled by accident, use --enable"
     if recursive:
         path = path.removesuffix("/") + "/"
     if mount.is_policies:
         before, found, rest = f"/{path}".partition(f"/{POLICIES}")
         if not found:
-            why = f"a policy can only be restored below {POLICIES}"
-            raise ConfigurationError(f"restore into {into}", why, hint=f"write --into {POLICIES}NAME")
+            why = f"a policy can only be restored under {POLICIES}"
+            raise ConfigurationError(f"restore into {into}", why, hint=f"use --into {POLICIES}NAME")
         engine = f"{before}/{POLICIES}"[1:]
         path = engine + rest.lower()  # as servers do
     folder, slash, last = path.rpartition("/")
@@ -74,7 +76,7 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
 
 def _check(into: str) -> None:
     if {"", ".", ".."} & set(into.removeprefix("/").removesuffix("/").split("/")):
-        why = "a part of the path is empty, or consists of dots"
+        why = 'the path has an empty, "." or ".." segment'
         raise ConfigurationError(
-            f"restore into {into}", why, hint="write the path as for kv put: ENGINE/FOLDER"
+            f"restore into {into}", why, hint="use the same path as for kv put: ENGINE/FOLDER"
         )

@@ -11,7 +11,7 @@ from bao_backup.core.recovery.item import Item
 from bao_backup.core.values import Value
 
 #: Why an item is not written after all.
-CONFLICT = "somebody else wrote it meanwhile"
+CONFLICT = "another client wrote to it during the restore"
 #: The loss where the server keeps no versions.
 REPLACED = "the write destroys the server's value: no older version is kept"
 

@@ -23,8 +23,8 @@ _ALIASES = frozenset({"policies", "ttl", "max_ttl", "period", "num_uses", "bound
 DEFAULTS: Mapping[str, Any] = {"callback_mode": "client", "ocsp_max_retries": 4}
 #: A server refuses this field for a role that exists.
 _ONLY_AT_CREATION = "local_secret_ids"
-_NEVER_RETURNED = "secret ids are not restorable: no API returns them"
-_BROWSE = "bao-backup browse reads whatever the API returns"
+_NEVER_RETURNED = "secret ids cannot be restored: no API returns them"
+_BROWSE = "bao-backup browse can read anything that the API returns"
 
 
 def is_auth(mount: Mount) -> bool:
@@ -52,25 +52,28 @@ def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
     """The name in the path's `folder_of`; "" for all of them. Raises ConfigurationError."""
     doing, folder = f"restore {mount.full_path}{name}", folder_of(mount, name)
     if not folder:
-        why = f"its auth method is {mount.type}; restorable are the roles of {', '.join(ROLE_FOLDERS)}"
-        passwords = "; passwords are not restorable: no API returns them" if mount.type == "userpass" else ""
+        why = (
+            f"the auth method is of type {mount.type}; only roles of {', '.join(ROLE_FOLDERS)} can be "
+            "restored"
+        )
+        passwords = "; passwords cannot be restored: no API returns them" if mount.type == "userpass" else ""
         raise ConfigurationError(doing, why + passwords, hint=_BROWSE)
     if name in ("", folder, folder[:-1]):
         if not recursive:
-            raise ConfigurationError(doing, "it names a folder", hint="use --recursive")
+            raise ConfigurationError(doing, "the path is a folder", hint="use --recursive")
         return ""
     if not name.startswith(folder):
-        why = f"of an auth method only the roles are restorable, below {mount.full_path}{folder}"
+        why = f"only the roles of an auth method can be restored, under {mount.full_path}{folder}"
         if other := _OTHER_FOLDERS.get(kind_of(mount.type)):
             why += f", {mount.full_path}{other}"
         why += f", and {mount.full_path}{CONFIG}" if names_config(mount, CONFIG) else ""
         raise ConfigurationError(doing, why, hint=_BROWSE)
     role, _, part = name.removeprefix(folder).partition("/")
     if part:
-        why = _NEVER_RETURNED if "secret-id" in part.split("/") else "it is a part of a role"
+        why = _NEVER_RETURNED if "secret-id" in part.split("/") else "the path is part of a role"
         raise ConfigurationError(doing, why, hint=f"restore {mount.full_path}{folder}{role}")
     if recursive:
-        raise ConfigurationError(doing, "it is no folder", hint="leave out --recursive")
+        raise ConfigurationError(doing, "the path is not a folder", hint="remove --recursive")
     return role if folder == CEL_ROLES else role.lower()  # as servers do
 
 
@@ -80,16 +83,16 @@ def place_of_roles(mount: Mount, role: str, into: str, namespace: str) -> Place:
     place = place_of(mount, folder + role, recursive=not role, into=into, namespace=namespace)
     above, found, _ = f"/{place.folder}".partition(f"/{AUTH}")  # no namespace may have this name
     if not found:
-        why = f"a role can only be restored below {AUTH}"
-        raise ConfigurationError(f"restore into {into}", why, hint=f"write --into {AUTH}METHOD/{folder}")
-    hint = f"enable a method of the type {mount.type} there" if into else place.hint
+        why = f"a role can only be restored under {AUTH}"
+        raise ConfigurationError(f"restore into {into}", why, hint=f"use --into {AUTH}METHOD/{folder}")
+    hint = f"enable an auth method of type {mount.type} at that path" if into else place.hint
     return place._replace(namespace=f"{above}/"[1:], name=place.name.lower(), hint=hint)
 
 
 def beside_original(item: Item, original: str) -> Item:
     """The item for a copy of an AppRole that still exists: two roles cannot share a role id."""
     data = {name: value for name, value in item.data.items() if name != ROLE_ID}
-    return Item(item.name, data, note=f"its role id is not restored, since {original} has it")
+    return Item(item.name, data, note=f"its role id is not restored, because {original} uses it")
 
 
 def policies_of(role: Mapping[str, Any]) -> set[str] | None:
@@ -114,7 +117,7 @@ def write_warning(backup: Mapping[str, Any], server: Mapping[str, Any] | None) -
     if server is None:
         return f"{_NEVER_RETURNED}; issue new ones" if backup.get("bind_secret_id") else ""
     if _ONLY_AT_CREATION in differing_fields(backup, server):
-        return f"{_ONLY_AT_CREATION} is not restorable while the role exists"
+        return f"{_ONLY_AT_CREATION} cannot be restored while the role exists"
     return ""
 
 

@@ -21,7 +21,7 @@ def secret_item(
     """The current version of a secret. If it expired after the backup was `taken`, see `lifetimes`."""
     state = metadata.find(0) if metadata else None
     if metadata and not metadata.current:
-        return Item(name, absent="it had only metadata in the backup")
+        return Item(name, absent="the backup has only its metadata")
     if state and (state.destroyed or state.is_deleted(taken)):
         return Item(name, absent=f"version {state.version} was {state.describe(taken)} in the backup")
     if fields is None:
@@ -34,7 +34,7 @@ def living_item(
 ) -> Item:
     """A version of a secret that is to be restored, even if it was deleted."""
     settings, versions = (metadata.settings, metadata.versions) if metadata else ({}, ())
-    notes = ["only OpenBao keeps metadata_cas_required"] if "metadata_cas_required" in settings else []
+    notes = ["only OpenBao supports metadata_cas_required"] if "metadata_cas_required" in settings else []
     if others := sum(each != state and not each.destroyed for each in versions):
         notes.append(f"{count_in_words(others, 'other version')} not restored: see secrets get --version")
     created, ends = (state.created_time, state.deletion_time) if state else ("", "")
@@ -77,13 +77,13 @@ def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item
     if fields is None:
         return Item(name, absent=_NO_VALUE, unreadable=True)
     if "expiration" in fields and datetime.fromisoformat(fields["expiration"]) <= now:
-        return Item(name, absent=f"it expired at {fields['expiration']}")
+        return Item(name, absent=f"expired at {fields['expiration']}")
     try:
         check_policy(fields)
     except UnknownFieldsError as error:
         return unknown_form(name, error)
     options = sorted(fields.keys() - {"policy"})
-    note = f"only OpenBao keeps {', '.join(options)}" if options else ""
+    note = f"only OpenBao supports {', '.join(options)}" if options else ""
     if "expiration" in fields:
-        note += f": there it expires at {fields['expiration']}, and in Vault never"
+        note += f": the policy expires at {fields['expiration']} in OpenBao, and never in Vault"
     return Item(name, fields, note=note)

@@ -108,16 +108,22 @@ def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
     """Why a server would make something else of the key. Empty if it can hold it."""
     name, server = key.type_name, f"{product} {version}".strip()
     if not product:
-        return f"Vault and OpenBao store {name} keys differently, and sys/health does not tell which this is"
+        return (
+            f"Vault and OpenBao store {name} keys differently, and sys/health does not show which product "
+            "this server is"
+        )
     too_old = product == OPENBAO and version_order(version) < version_order(_OPENBAO_SINCE.get(name, ""))
     if name not in KEY_TYPES[product].values() or too_old:
-        return f"{server} has no keys of the type {name}; restore it into a server like the backup's"
+        return (
+            f"{server} does not support keys of type {name}; restore it into a server like the one that made "
+            "the backup"
+        )
     if name in ("managed_key", *_ENTERPRISE_TYPES) and "+ent" not in version:
-        return f"only Vault Enterprise has keys of the type {name}; restore it there"
+        return f"only Vault Enterprise supports keys of type {name}; restore it there"
     if key.soft_deleted and product == VAULT:
-        return "it is soft-deleted, and Vault would let clients use it; restore it into OpenBao"
+        return "the key is soft-deleted, but Vault would let clients use it; restore it into OpenBao"
     if product == OPENBAO != key.product and (old := key.convergent_versions & _OLD_CONVERGENT):
-        return f"OpenBao refuses version {min(old)} of convergent encryption; restore it into Vault"
+        return f"OpenBao rejects version {min(old)} of convergent encryption; restore the key into Vault"
     return ""
 
 

@@ -136,7 +136,7 @@ def compare(
     if changed and unfinished:
         notes.append(f"{'it lacks only' if held is Held.SAME else 'with'} {', '.join(changed)}")
     elif changed and (replaces or not lost):
-        notes.append(f"other {', '.join(changed)} at the server")
+        notes.append(f"different {', '.join(changed)} on the server")
     if changed and not replaces:
         warnings.append(f"the server keeps its own metadata {', '.join(changed)}; --overwrite replaces it")
     elif replaced := [name for name in changed if name in theirs]:
@@ -169,7 +169,7 @@ def describe_lifetime(item: Item, seconds: int) -> str:
     if not (seconds or item.ends):
         return ""
     new = f"is deleted {seconds} s after the write" if seconds else "has no deletion time"
-    return f"the restored value {new}; the backup's has {item.ends or 'none'}"
+    return f"the restored value {new}; deletion time in the backup: {item.ends or 'none'}"
 
 
 def _describe_version(there: ServerMetadata, held: Held, *, lost: bool) -> str:
@@ -177,10 +177,12 @@ def _describe_version(there: ServerMetadata, held: Held, *, lost: bool) -> str:
     if not number:
         return ""
     if held is Held.OTHER:
-        return f"version {number} at the server has another value"
+        return f"version {number} on the server has a different value"
     state = "deleted" if number in there.recoverable else "destroyed"
-    undo = f": kv undelete -versions={number} brings it back" if state == "deleted" else ""
-    return f"version {number} at the server is {'' if lost else 'not that of the backup, and '}{state}{undo}"
+    undo = f": kv undelete -versions={number} restores it" if state == "deleted" else ""
+    return (
+        f"version {number} on the server is {'' if lost else 'not the one in the backup, and '}{state}{undo}"
+    )
 
 
 def _describe_pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> str:
@@ -189,7 +191,10 @@ def _describe_pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> 
         return ""
     which = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
     if engine is None:
-        return f"the write may destroy {which}: the token may not read max_versions in the engine's config"
+        return (
+            f"the write may destroy {which}: the token is not allowed to read max_versions in the engine's "
+            "config"
+        )
     return f"the write destroys {which} (max_versions)"
 
 

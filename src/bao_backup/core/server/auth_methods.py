@@ -68,8 +68,10 @@ _FACTS = {
     AuthMethod.CERT: MethodFacts(
         Proof.SECRET,
         takes=("role",),
-        hint="check that a role of the method trusts the certificate, and that no proxy before the server "
-        "ends TLS",
+        hint=(
+            "check that a role of the auth method trusts the certificate, and that no proxy in front of the "
+            "server terminates TLS"
+        ),
     ),
     AuthMethod.AWS: MethodFacts(
         Proof.CLOUD,
@@ -81,15 +83,19 @@ _FACTS = {
     AuthMethod.AZURE: MethodFacts(
         Proof.CLOUD,
         needs=("role", "audience"),
-        hint="check which identity the role is bound to, and that auth.audience is the resource in the "
-        "method's config; for the identity of a pod, bind the role to its service principal alone",
+        hint=(
+            "check which identity the role is bound to, and that auth.audience is the resource in the "
+            "method's config; for a pod identity, bind the role only to its service principal"
+        ),
         refuses_with_500=True,
     ),
     AuthMethod.GCP: MethodFacts(
         Proof.CLOUD,
         needs=("role",),
-        hint="check which service account or instance the role is bound to; a role of the type iam also "
-        "needs max_jwt_exp=1h for the identity of a pod",
+        hint=(
+            "check which service account or instance the role is bound to; for a pod identity, a role of "
+            "type iam also needs max_jwt_exp=1h"
+        ),
         refuses_with_500=True,
     ),
 }

@@ -14,8 +14,8 @@ from bao_backup.core.values import Value
 
 #: The warning of runs and managers about `allowInsecure`.
 IN_CLEAR = (
-    "the server is asked over plain HTTP (spec.connection.allowInsecure): everybody on the way may read the "
-    "login and its token; use https"
+    "the connection to the server uses plain HTTP (spec.connection.allowInsecure), so anyone on the network "
+    "path can read the login and its token; use https"
 )
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 #: The path of an address, if a proxy publishes the server below one.
@@ -23,7 +23,7 @@ PATH_PREFIX = r"(/[-A-Za-z0-9._~%+:=/]*)?"
 #: The variable in which `browse` names its server again, so that scripts and our commands can recognise it.
 BROWSING = "BAO_BACKUP_BROWSING"
 _UNIX = "unix://"
-_EXPECTED = "it is not a URL like https://host:8200 or unix:///run/openbao.sock"
+_EXPECTED = "expected a URL like https://host:8200 or unix:///run/openbao.sock"
 #: The keys of a Secret of the type kubernetes.io/tls.
 CERTIFICATE_KEY = "tls.crt"
 PRIVATE_KEY = "tls.key"
@@ -62,8 +62,10 @@ def usable_endpoints(addresses: Iterable[str], *, allow_insecure: bool) -> tuple
     endpoints = tuple(parse_address(address) for address in dict.fromkeys(addresses))
     for endpoint in endpoints:
         if not allow_insecure and is_exposed(endpoint.address):
-            why = "over plain HTTP everybody on the way can read the token"
-            hint = "use https; to accept it, set spec.connection.allowInsecure, or give --allow-insecure"
+            why = "plain HTTP would expose the token to anyone on the network path"
+            hint = (
+                "use https; to accept the risk, set spec.connection.allowInsecure, or give --allow-insecure"
+            )
             raise ConfigurationError(f"use the server {endpoint.address}", why, hint=hint)
     return endpoints
 
@@ -79,7 +81,7 @@ def plain_http_hint(endpoints: Iterable[Endpoint]) -> str:
     addresses = [f"http://{endpoint.authority}{endpoint.prefix}" for endpoint in endpoints]
     exposed = any(is_exposed(address) for address in addresses)
     connection = f"{{addresses: {json.dumps(addresses)}{', allowInsecure: true' if exposed else ''}}}"
-    risk = ", which shows the token to everybody on the way" if exposed else ""
+    risk = ", which exposes the token to anyone on the network path" if exposed else ""
     return (
         f"to use plain HTTP{risk}, replace all of spec.connection with {connection}; without a document,"
         f" give http:// in BAO_ADDR, --address or --to{', and --allow-insecure' if exposed else ''}"
@@ -92,7 +94,7 @@ def parse_address(address: str) -> Endpoint:
 
     Raises ConfigurationError, which repeats the address unless it holds a user name or password.
     """
-    doing = f"read the server address {address!r}" if "@" not in address else "read a server address"
+    doing = f"parse the server address {address!r}" if "@" not in address else "parse a server address"
     if address.startswith(_UNIX):
         return _parse_socket(doing, address)
     try:
@@ -103,11 +105,13 @@ def parse_address(address: str) -> Endpoint:
     if parts.scheme not in _DEFAULT_PORTS or not host:
         raise ConfigurationError(doing, _EXPECTED)
     if "@" in parts.netloc:
-        raise ConfigurationError(doing, "it holds a user name; credentials belong into spec.backup.auth")
+        raise ConfigurationError(
+            doing, "the address contains a user name; credentials belong in spec.backup.auth"
+        )
     if parts.query or parts.fragment or not re.fullmatch(PATH_PREFIX, parts.path):
         raise ConfigurationError(doing, "only scheme, host, port and a plain path are allowed")
     if port == 0:
-        raise ConfigurationError(doing, "no server listens on port 0")
+        raise ConfigurationError(doing, "port 0 is not valid")
     return Endpoint(
         address=address,
         host=host,
@@ -123,6 +127,6 @@ def _parse_socket(doing: str, address: str) -> Endpoint:
     if not path.startswith("/") or path.endswith("/") or not path.isprintable():
         raise ConfigurationError(doing, _EXPECTED)
     if len(path.encode()) > _SOCKET_PATH_LIMIT:
-        why = f"the path of a socket has at most {_SOCKET_PATH_LIMIT} bytes"
-        raise ConfigurationError(doing, why, hint="let the server listen at a shorter path")
+        why = f"a socket path can have at most {_SOCKET_PATH_LIMIT} bytes"
+        raise ConfigurationError(doing, why, hint="configure the server to listen on a shorter path")
     return Endpoint(address=address, host="localhost", port=_DEFAULT_PORTS["http"], tls=False, socket=path)

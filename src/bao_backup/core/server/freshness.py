@@ -49,8 +49,8 @@ class LeaderCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
             return ()
         return (
             (
-                f"the leader's Raft index could not be learned ({self.problem}), so the snapshot may hold a "
-                "standby's older data: let GET /v1/sys/leader reach the servers"
+                f"could not read the leader's Raft index ({self.problem}), so the snapshot may contain a "
+                "standby's stale data: allow GET /v1/sys/leader to reach the servers"
             ),
         )
 
@@ -62,7 +62,9 @@ def why_not_leaders(index: int, before: LeaderPosition, ask_again: Callable[[], 
     leader's positions before and after the request, and that of another cluster only does so by chance.
     """
     if index < before.applied:
-        return f"its Raft index is {index}, and the leader had applied {before.applied}"
+        return f"its Raft index is {index}, but the leader had applied {before.applied}"
     if index > before.last and index > (last := ask_again().last):
-        return f"it is of another cluster: its Raft index is {index}, and the leader's log ends at {last}"
+        return (
+            f"it comes from another cluster: its Raft index is {index}, but the leader's log ends at {last}"
+        )
     return ""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from bao_backup.core.values import Value
 
 #: A configured token that may not look itself up, and the remedy.
-END_UNKNOWN = "the token may not read when it expires, so it would expire without a warning"
-ALLOW_LOOKUP = 'add to its policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
+END_UNKNOWN = "the token is not allowed to look up its own expiry, so it would expire without a warning"
+ALLOW_LOOKUP = 'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
 
 
 class LoginFacts(Value, frozen=True, kw_only=True):

@@ -41,7 +41,7 @@ class Route(Value, frozen=True, kw_only=True):
         if self.balancing is not Balancing.NONE:
             return f"a load balancer that picks a node for each {self.balancing}"
         if self.proxy:
-            return f"a proxy or load balancer ({self.proxy}) behind which only one node answered"
+            return f"a proxy or load balancer ({self.proxy}) behind which only one node responded"
         return "one node"
 
 

@@ -102,7 +102,7 @@ class Inventory(Value, frozen=True, kw_only=True):
         """The number of namespaces with their own seal. Empty without any."""
         count = self.sealed_namespaces
         return (
-            f"{count_in_words(count, 'namespace')} with a seal of its own, to be unsealed separately"
+            f"{count_in_words(count, 'namespace')} with a separate seal, to be unsealed separately"
             if count
             else ""
         )

@@ -84,13 +84,16 @@ class SnapshotMembers:
         """Start a member. Raises ArchiveError if it is not the next one, or too large."""
         due = MEMBERS[len(self.digests)] if len(self.digests) < len(MEMBERS) else None
         if name not in MEMBERS:
-            raise ArchiveError(READING, f"it has a member that does not belong to a snapshot: {name!r}")
+            raise ArchiveError(READING, f"the archive contains an unexpected file: {name!r}")
         if name in self.digests:
-            raise ArchiveError(READING, f"it has {name} twice")
+            raise ArchiveError(READING, f"the archive has {name} twice")
         if name != due:
-            raise ArchiveError(READING, f"it has {name} where {due} belongs")
+            raise ArchiveError(READING, f"the archive has {name} where {due} belongs")
         if name == STATE and self.meta and size != self.meta.size:
-            why = f"meta.json says that state.bin has {self.meta.size:,} bytes, the tar header {size:,}"
+            why = (
+                f"meta.json says that state.bin has {self.meta.size:,} bytes, but the tar header says "
+                f"{size:,}"
+            )
             raise ArchiveError(READING, why)
         if name in LIMITS and not 0 < size <= LIMITS[name]:
             raise ArchiveError(READING, f"{name} has {size:,} bytes, not 1 to {LIMITS[name]:,}")
@@ -124,7 +127,7 @@ class SnapshotMembers:
         """Raise ArchiveError if members are missing."""
         for name in MEMBERS:
             if name not in self.digests:
-                raise ArchiveError(READING, f"it has no {name}")
+                raise ArchiveError(READING, f"the archive has no {name}")
 
 
 def read_meta(body: bytes) -> SnapshotMeta:
@@ -132,7 +135,7 @@ def read_meta(body: bytes) -> SnapshotMeta:
     try:
         meta = decode_json(body, RaftMeta)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ArchiveError(READING, f"meta.json does not decode: {error}") from error
+        raise ArchiveError(READING, f"meta.json is invalid: {error}") from error
     return SnapshotMeta(
         id=meta.id,
         index=meta.index,
@@ -152,11 +155,11 @@ def read_sums(body: bytes) -> dict[str, str]:
     *lines, rest = body.split(b"\n")
     sums: dict[str, str] = {}
     if rest:
-        raise ArchiveError(READING, "SHA256SUMS does not end with a line end")
+        raise ArchiveError(READING, "SHA256SUMS does not end with a newline")
     for line in lines:
         match = SUMS_LINE.fullmatch(line)
         if not match:
-            raise ArchiveError(READING, "SHA256SUMS has a line that is no digest and name")
+            raise ArchiveError(READING, "SHA256SUMS has a malformed line")
         digest, name = match[1].decode(), match[2].decode()
         if name in sums:
             raise ArchiveError(READING, f"SHA256SUMS lists {name} twice")
@@ -168,7 +171,7 @@ def check_sums(sums: dict[str, str], digests: dict[str, str]) -> None:
     """Compare the listed digests with the computed ones. Only meta.json and state.bin may be listed."""
     for name in sums:
         if name not in {META, STATE}:
-            raise ArchiveError(READING, f"SHA256SUMS lists {name!r}")
+            raise ArchiveError(READING, f"SHA256SUMS lists an unexpected file: {name!r}")
     for name in (META, STATE):
         if name not in sums:
             raise ArchiveError(READING, f"SHA256SUMS has no line for {name}")

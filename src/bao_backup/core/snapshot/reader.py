@@ -132,7 +132,7 @@ class ArchiveReader:
         if self._failure:
             raise self._failure
         if not self._gzip.eof or not self._members.meta:
-            raise ArchiveTruncatedError(READING, f"it ends after {self.size:,} bytes, {self._place}")
+            raise ArchiveTruncatedError(READING, f"the archive ends after {self.size:,} bytes, {self._place}")
         return Contents(
             size=self.size,
             sha256=self.sha256,
@@ -153,17 +153,17 @@ class ArchiveReader:
         if len(earlier := self._first) < BEGINNING_SIZE:
             self._first += chunk[: BEGINNING_SIZE - len(earlier)]
             if not GZIP_MAGIC.startswith(self._first[: len(GZIP_MAGIC)]):
-                raise ArchiveError(READING, "it is not gzip")
+                raise ArchiveError(READING, "the data is not gzip")
             if UNCOMPRESSED.match(self._first):
                 self._gzip = igzip_lib.IgzipDecompressor(igzip_lib.DECOMP_GZIP)
                 chunk = earlier + chunk
         view = memoryview(chunk)
         for start in range(0, len(chunk), step):
             if self._gzip.eof:
-                raise ArchiveError(READING, "bytes follow the end of its gzip stream")
+                raise ArchiveError(READING, "there is extra data after the gzip stream")
             yield from self._unpack(view[start : start + step], 2 * step)
         if not self._unpacked and self.size > HEADER_LIMIT:
-            raise ArchiveError(READING, f"nothing can be unpacked from its first {HEADER_LIMIT:,} bytes")
+            raise ArchiveError(READING, f"nothing can be unpacked from the first {HEADER_LIMIT:,} bytes")
 
     def _unpack(self, packed: memoryview | bytes, limit: int) -> Iterator[None]:
         more = True
@@ -171,18 +171,18 @@ class ArchiveReader:
             try:
                 data = self._gzip.decompress(packed, limit)
             except (zlib.error, igzip_lib.error) as error:  # type: ignore[misc]  # its stub is wrong
-                why = f"its gzip stream is corrupt within its first {self.size:,} bytes"
+                why = f"the gzip stream is corrupt within its first {self.size:,} bytes"
                 raise ArchiveError(READING, why, details=str(error)) from error
             self._unpacked += len(data)
             if self._unpacked > UNPACKED_FREELY + UNPACKED_RATIO * self.size:
-                why = f"it unpacks to more than {UNPACKED_RATIO} times its size, unlike a snapshot"
+                why = f"the archive unpacks to more than {UNPACKED_RATIO} times its size, unlike a snapshot"
                 raise ArchiveError(READING, why)
             self._tar.feed(data)
             yield
             more = len(data) == limit and not self._gzip.eof
             packed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L keeps the rest by itself
         if self._gzip.unused_data:
-            raise ArchiveError(READING, "bytes follow the end of its gzip stream")
+            raise ArchiveError(READING, "there is extra data after the gzip stream")
         if self._gzip.eof:
             self._tar.finish()
 

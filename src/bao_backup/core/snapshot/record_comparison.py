@@ -97,14 +97,16 @@ class RecordComparison(Value, frozen=True, kw_only=True):
     def why_unknown(self) -> str:
         """Why the origin is unknown, for people."""
         if self.before_witnesses_held:
-            return "it has records of both, as a backup from the time between them has"
+            return (
+                "it has records of both the backup and the previous data, like a backup taken between the two"
+            )
         if not self.related:
-            return "it has little or nothing of the backup"
+            return "it has few or none of the backup's records"
         if not self.with_before:
-            return "without the data from before, a difference may be older or newer than the restore"
+            return "without the previous data to compare, a difference may be older or newer than the restore"
         if self.much_changed:
-            return "so much differs that it may be another backup's"
-        return "every record that told the backup from the data from before has changed since"
+            return "so much differs that the data may come from another backup"
+        return "every record that distinguished the backup from the previous data has changed since"
 
     def describe(self) -> str:
         """The figures for people: "131 of the 132 records of the backup; the server itself changed ...".
@@ -122,7 +124,7 @@ class RecordComparison(Value, frozen=True, kw_only=True):
         if not self.before_witnesses:
             return held
         number = f"{self.before_witnesses_held:,}" if self.before_witnesses_held else "none"
-        return f"{held}, and {number} of the {self.before_witnesses:,} that only the data from before has"
+        return f"{held}, and {number} of the {self.before_witnesses:,} that only the previous data has"
 
     @property
     def doubt(self) -> str:
@@ -130,9 +132,9 @@ class RecordComparison(Value, frozen=True, kw_only=True):
         if not self.backup_missing:
             return ""
         return (
-            f"of the backup's records, {self.backup_missing - self.backup_lost:,} changed and"
-            f" {self.backup_lost:,} disappeared since: clients did that, unless another backup of this"
-            " cluster was restored"
+            f"{self.backup_missing - self.backup_lost:,} of the backup's records have changed and "
+            f"{self.backup_lost:,} have disappeared: clients did that, unless another backup of this cluster "
+            "was restored"
         )
 
 

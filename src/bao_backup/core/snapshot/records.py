@@ -164,6 +164,6 @@ class RecordParser:
 
     def _complete(self) -> None:
         if self._key <= self._last:
-            raise ArchiveError(READING, "its records are not sorted by key")
+            raise ArchiveError(READING, "the records are not sorted by key")
         self._last = self._key
         self._ready.append(Record(self._key, self._size, self._digest.digest(), self._encrypted))

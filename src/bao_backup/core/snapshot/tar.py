@@ -74,9 +74,11 @@ class TarReader:
     def finish(self) -> None:
         """End the stream. Raises ArchiveTruncatedError if the end blocks are missing."""
         if not self.ended:
-            raise ArchiveTruncatedError(READING, f"its gzip stream is whole, but the tar ends {self.place}")
+            raise ArchiveTruncatedError(
+                READING, f"the gzip stream is complete, but the tar ends {self.place}"
+            )
         if self._zeros % BLOCK:
-            raise ArchiveError(READING, "it does not end at a whole block")
+            raise ArchiveError(READING, "the tar does not end at a block boundary")
 
     # Each state reads at least one byte from `position` on, and returns its new position.
 
@@ -165,7 +167,7 @@ class TarReader:
     def _read_end(self, data: bytes, position: int) -> int:
         count = len(data) - position
         if data.count(0, position) != count:
-            raise ArchiveError(READING, "it goes on after its end block")
+            raise ArchiveError(READING, "the tar has data after its end block")
         self._zeros += count
         if self._zeros > END_LIMIT:
             raise ArchiveError(READING, f"more than {END_LIMIT:,} zeros follow the last member")
@@ -184,7 +186,7 @@ def check_header(block: bytes, place: str) -> None:
     if stated != sum(block) - sum(block[148:156]) + 8 * ord(" "):
         raise ArchiveError(READING, f"the tar header {place} has a wrong checksum")
     if block[257:265] not in {b"ustar\x0000", b"ustar  \x00"}:
-        raise ArchiveError(READING, f"the tar header {place} is not of the ustar format")
+        raise ArchiveError(READING, f"the tar header {place} is not in ustar format")
 
 
 def read_name(block: bytes) -> str:
@@ -205,7 +207,7 @@ def read_size(field: bytes) -> int:
     """A member's size: octal, or GNU's big-endian binary with the highest bit set."""
     size = int.from_bytes(field, "big") - (0x80 << 88) if field[0] & 0x80 else read_octal(field)
     if size is None or size >= SIZE_LIMIT:
-        raise ArchiveError(READING, "a tar header has a size that is no number in range")
+        raise ArchiveError(READING, "a tar header has an invalid size")
     return size
 
 
@@ -215,15 +217,15 @@ def read_pax_size(body: bytes) -> int | None:
     while body:
         length, _, _ = body[:6].partition(b" ")
         if not length.isdigit() or not len(length) + 3 <= int(length) <= len(body):
-            raise ArchiveError(READING, "a PAX header has a record of a wrong length")
+            raise ArchiveError(READING, "a PAX header has a record with a wrong length")
         record, body = body[: int(length)], body[int(length) :]
         keyword, equals, value = record[len(length) + 1 : -1].partition(b"=")
         name = keyword.decode("ascii", "backslashreplace")
         if record[-1:] != b"\n" or not equals:
-            raise ArchiveError(READING, "a PAX header has a record that is no KEYWORD=VALUE")
+            raise ArchiveError(READING, "a PAX header has a record that is not KEYWORD=VALUE")
         if name == "size":
             if size is not None or not value.isdigit() or len(value) > 19 or int(value) >= SIZE_LIMIT:
-                raise ArchiveError(READING, "a PAX header has a size that is no number in range")
+                raise ArchiveError(READING, "a PAX header has an invalid size")
             size = int(value)
         elif name not in HARMLESS:
             raise ArchiveError(READING, f"a PAX header sets {name[:40]!r}, which no snapshot needs")

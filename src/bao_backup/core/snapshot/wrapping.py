@@ -110,7 +110,7 @@ def _look(data: bytes, depth: int) -> Wrapping | None:
         text = data.translate(None, b"\r\n=")
         inside = _look(binascii.a2b_base64(text[: len(text) // 4 * 4]), depth - 1)
         inside = _around(Layer("base64", "base64 -d"), inside)
-        return _around(Layer("Windows line ends", "tr -d '\\r'"), inside) if b"\r" in data else inside
+        return _around(Layer("Windows line endings", "tr -d '\\r'"), inside) if b"\r" in data else inside
     return next((Wrapping((layer,)) for magic, layer in _OPAQUE if re.match(magic, data, re.DOTALL)), None)
 
 

@@ -18,11 +18,11 @@ def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
     """
     what = "unseal keys"
     if path is None:
-        return read_bytes(None, f"read the {what} from the standard input")
+        return read_bytes(None, f"read the {what} from standard input")
     if not os.path.exists(path) and any(decode_key_text(word) for word in re.split(r"[,\s]", str(path))):
         # The reader withholds any name that may be a secret. Of a key, more can be said.
-        why = "a key stands in the place of the file's name"
-        hint = "name a file, or - to be asked; remove the key from your shell's history"
+        why = "a key was given instead of a file name"
+        hint = "pass a file name, or - to be prompted; remove the key from your shell history"
         raise KeysUnusableError(f"read the {what}", why, hint=hint)
     if not os.path.isdir(path):
         return read_bytes(path, f"read the {what} in {path}")

@@ -39,7 +39,11 @@ def find_history(  # noqa: PLR0913 - most are named
     backups = selection.of(every)
     if not backups:
         doing = f"find backups in {selected.store.location}/{selected.prefix}"
-        why = f"none of its {count_in_words(len(every), 'backup')} is selected" if every else "there are none"
+        why = (
+            f"none of the {count_in_words(len(every), 'backup')} matches the selection"
+            if every
+            else "there are no backups"
+        )
         raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")
     unseal = keys.opener(context.cancellation, prompts, ask_again=False)
     flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn, copies)

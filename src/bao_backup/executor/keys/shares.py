@@ -94,7 +94,7 @@ class GivenShares:
                 share = ask_share(f"Unseal key {number} of {last}{of}", self._stop)
                 # If files have enough keys, a repeated one does no harm, and the person may have no other.
                 if first <= threshold and share in (*(self._read or ()), *typed):
-                    print_message("That key was given already. Enter another one.")
+                    print_message("That key was already entered. Enter another one.")
                 else:
                     typed.append(share)
         return typed
@@ -107,7 +107,7 @@ def _read_place(place: str) -> bytes | dict[str, bytes]:
 def ask_share(question: str, stop: Cancellation) -> bytes:
     """Ask until the answer has the form of a share. The input is hidden, and cleared between people."""
     while True:
-        answer = ask_hidden(f"{question} (it is not shown):", stop)
+        answer = ask_hidden(f"{question} (will be hidden): ", stop)
         with suppress(KeysUnusableError):
             shares = read_shares(answer.encode(errors="replace"), recovery=True)
             if len(shares) == 1:
@@ -116,5 +116,8 @@ def ask_share(question: str, stop: Cancellation) -> bytes:
         print_message(
             f"That key {wrapping.state}; {wrapping.hint}"
             if wrapping
-            else "That is no unseal key: 32 or 33 bytes in hex or base64, as operator init printed it."
+            else (
+                "That is not an unseal key. Expected 32 or 33 bytes in hex or base64, as operator init "
+                "printed it."
+            )
         )

@@ -68,9 +68,9 @@ class KeySource:
         """Exactly one kind of them is needed."""
         sources = (self.unseal_keys, self.static_key, self.transit, self.kms)
         if len([value for value in sources if value]) != 1:
-            why = "one of --unseal-keys, --static-key, --transit and --kms is needed"
-            hint = "--unseal-keys - asks for them, one by one"
-            raise ConfigurationError("find the keys of the backup", why, hint=hint)
+            why = "one of --unseal-keys, --static-key, --transit and --kms is required"
+            hint = "to be prompted for each key, use --unseal-keys -"
+            raise ConfigurationError("open the backup", why, hint=hint)
 
     def unseal(self, source: SnapshotSource, stop: Cancellation, reporter: ScopedReporter) -> Unsealed:
         """Open one backup. See `unseal_all`."""
@@ -158,7 +158,7 @@ class KeySource:
         from bao_backup.adapters.openbao.transit import TransitSealKey
 
         if self.transit_token is None:
-            hint = "give --transit-token FILE"
+            hint = "pass --transit-token FILE"
             raise ConfigurationError("open the backup's seal", "--transit needs a token", hint=hint)
         token = read_text(self.transit_token, f"read the transit token in {self.transit_token}").strip()
         return TransitSealKey(parse_transit_url(url), token, str(self.transit_ca or ""))
@@ -167,8 +167,10 @@ class KeySource:
         from bao_backup.adapters.keys.key_services import KEY_SERVICES
 
         if seal_type not in KEY_SERVICES:
-            why = f"the backup's seal is of the type {seal_type}, and --kms is for {', '.join(KEY_SERVICES)}"
-            raise KeysUnusableError("open the backup's seal", why, hint="use the option of its seal")
+            why = f"the backup's seal is of type {seal_type}, but --kms is for {', '.join(KEY_SERVICES)}"
+            raise KeysUnusableError(
+                "open the backup's seal", why, hint="use the key option that matches the backup's seal"
+            )
         endpoint = check_confidential(self.kms_endpoint) if self.kms_endpoint else ""
         return EnvelopeSealKey(KEY_SERVICES[seal_type](key, endpoint), aes)
 
@@ -196,9 +198,11 @@ def _find_shared_key(
 def _seal_of(barrier: SealedBarrier) -> Seal:
     seal = barrier.seal
     if seal is None:
-        raise KeysUnusableError("find out how the backup is sealed", "it has no seal configuration")
+        raise KeysUnusableError("determine the backup's seal type", "the backup has no seal configuration")
     if seal.type in UNSUPPORTED:
-        raise SealUnsupportedError("open the backup's seal", f"its key is in {UNSUPPORTED[seal.type]}")
+        raise SealUnsupportedError(
+            "open the backup's seal", f"the seal's key is in {UNSUPPORTED[seal.type]}, which is not supported"
+        )
     return seal
 
 
@@ -216,5 +220,7 @@ def _print_warning(reporter: ScopedReporter, warning: str) -> None:
 
 def _check_seal(seal_type: str, expected: str, option: str) -> None:
     if seal_type != expected:
-        why = f"the backup's seal is of the type {seal_type}, and {option} is for {expected}"
-        raise KeysUnusableError("open the backup's seal", why, hint="use the option of its seal")
+        why = f"the backup's seal is of type {seal_type}, but {option} is for {expected}"
+        raise KeysUnusableError(
+            "open the backup's seal", why, hint="use the key option that matches the backup's seal"
+        )

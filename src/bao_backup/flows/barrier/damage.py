@@ -19,14 +19,14 @@ def confirm_damage(source: SnapshotSource, records: Mapping[bytes, bytes], why: 
     Reads the whole backup, and raises as `read_chunks`. The backup is bad only if it holds the same records.
     """
     doing = f"open {source.name}"
-    source.context.reporter.report(f"{why}: reading all of {source.name}, to confirm that")
+    source.context.reporter.report(f"{why}: reading all of {source.name} to confirm")
     again = {path: value for batch in SnapshotReading(source) for path, value in batch if path in records}
     if again != records:
-        return ReadingsDifferError(doing, f"not checked: {why}, and a second reading did not confirm that")
+        return ReadingsDifferError(doing, f"not checked: {why}, but a second read did not confirm it")
     return record_damage(source, RecordsUnreadableError(doing, why))
 
 
 def raise_if_damaged(source: SnapshotSource, gaps: Gaps) -> None:
     """Raise the error of `confirm_damage` if a record failed its authentication."""
     if gaps.damaged is not None:
-        raise confirm_damage(source, dict([gaps.damaged]), "a record fails its authentication")
+        raise confirm_damage(source, dict([gaps.damaged]), "a record fails authentication")

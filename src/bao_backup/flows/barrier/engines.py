@@ -33,8 +33,8 @@ def locate(
     except SecretNotInBackupError as error:
         whole = f"{namespace}{path.lstrip('/')}/"
         if closed := next((each for each in gaps.closed if whole.startswith(each)), None):
-            why = f"the namespace {closed} is sealed, and its keys were not given"
-            hint = f"give --namespace-keys {closed[:-1]}=FILE"
+            why = f"the namespace {closed} is sealed, and its keys were not provided"
+            hint = f"pass --namespace-keys {closed[:-1]}=FILE"
             raise SecretNotInBackupError(error.doing, why, hint=hint) from None
         gaps.closed.clear()
         for warning in gaps.warnings:
@@ -46,8 +46,8 @@ def locate(
 def check_named(mount: Mount, *, values: bool = True) -> None:
     """Raise ConfigurationError unless this is a KV engine or the policies, or only names are wanted."""
     if not (mount.is_kv or mount.is_policies or (has_names(mount) and not values)):
-        why = f"the engine at {mount.path} is {mount.type}, and only KV engines have named secrets"
-        hint = f"policies are below {POLICIES}; " if mount.type == "system" else ""
+        why = f"the engine at {mount.path} is of type {mount.type}, and only KV engines have named secrets"
+        hint = f"policies are under {POLICIES}; " if mount.type == "system" else ""
         raise ConfigurationError(
             "read secrets", why, hint=f"{hint}secrets list --raw shows its storage entries"
         )

@@ -114,8 +114,8 @@ class Follower:
         paths = [f"{self._path}/", *(mount.full_path for mount in (self._expected or {}).values())]
         for name in sorted(gaps.closed):
             if any(path.startswith(name) for path in paths):
-                why = f"the namespace {name} is sealed, and its keys were not given"
-                hint = f"give --namespace-keys {name[:-1]}=FILE"
+                why = f"the namespace {name} is sealed, and its keys were not provided"
+                hint = f"pass --namespace-keys {name[:-1]}=FILE"
                 raise KeysUnusableError(f"read {source.name}", why, hint=hint)
         if not any(self._path.startswith(mount.full_path[:-1]) for mount in engines.values()):
             _raise_if_unreadable(source, gaps)

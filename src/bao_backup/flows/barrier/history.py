@@ -39,7 +39,7 @@ from bao_backup.flows.run_context import RunContext
 
 T = TypeVar("T")
 
-_OTHER_KEYS = "for a backup from before a rekey, give the keys of that time, too: key options may be repeated"
+_OTHER_KEYS = "for backups from before a rekey, also pass the old keys: the key options can be repeated"
 
 
 @dataclass(frozen=True)
@@ -103,7 +103,7 @@ class HistoryFlow:
             follower.start_again()
             if (history := self._walk(every, follower, path, values=values)) is not None:
                 return history
-            self.context.reporter.report("an engine was moved to this path: starting again to follow it")
+            self.context.reporter.report("an engine was moved to this path: starting over to follow it")
 
     def _open_all(self, backups: Sequence[StoredBackup]) -> list[_Backup]:
         """Open the newest backup first, so that people are asked for today's keys, and at once."""
@@ -122,7 +122,7 @@ class HistoryFlow:
         for backup in every:
             error = backup.error
             if len(errors) < len(every) and isinstance(error, KeysRefusedError | KeysUnusableError):
-                why = f"it needs other keys ({error.why})"
+                why = f"the backup needs different keys ({error.why})"
                 backup.error = type(error)(error.doing, why, hint=_OTHER_KEYS)
             self._warn_of(backup)
         for warning in _unused_keys(checks):
@@ -169,8 +169,8 @@ class HistoryFlow:
         backup.index = source.receipt.snapshot.index if source.receipt else 0
         source = replace(source, stored=store.head(key))
         if copy.damaged:
-            hint = "bao-backup verify reads it again; secrets get may still read a single secret"
-            raise VerificationError(f"read {source.name}", "it is recorded as damaged", hint=hint)
+            hint = "verify it again with bao-backup verify; secrets get may still read individual secrets"
+            raise VerificationError(f"read {source.name}", "the backup is recorded as damaged", hint=hint)
         if self.trusted:
             signer_of(store, source.receipt or read_receipt(store, key), self.trusted)
         return source
@@ -243,34 +243,34 @@ def _unused_keys(checks: set[KeyCheck]) -> Iterator[str]:
 
 def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Iterator[str]:
     for name in closed:
-        yield f"the sealed namespace {name} is left out; --namespace-keys {name[:-1]}=FILE opens it"
+        yield f"the sealed namespace {name} is skipped; to open it, pass --namespace-keys {name[:-1]}=FILE"
     for mount in (*mounts.mounts, *mounts.auth_mounts):
         if has_names(mount) or not is_below(mount.full_path, path):
             continue
         if mount.type == "identity":
             yield (
                 f"the entities, groups, MFA rules, quotas and other settings of {mount.namespace or '/'} "
-                "have no history; bao-backup secrets diff says whether they differ between two backups"
+                "have no history; bao-backup secrets diff shows whether they differ between two backups"
             )
         elif not (mount.is_built_in or mount.type == "token"):
-            yield f"{mount.full_path} is left out: its type, {mount.type}, has no history"
+            yield f"{mount.full_path} is skipped: history is not available for the type {mount.type}"
 
 
 def _not_found(path: str, mounts: MountCollector, opened: int, others: int) -> BaoBackupError:
     """The error for a path without a history. `mounts` are those of the newest opened backup."""
     doing = f"find the history of {path}"
-    why = f"it is not in the {count_in_words(opened, 'opened backup')}"
+    why = f"the path is not in the {count_in_words(opened, 'opened backup')}"
     why += (
         f", but may be in the {count_in_words(others, 'backup')} that could not be opened" if others else ""
     )
-    hint = "check the path and the namespace with bao-backup secrets list, and --since and --until"
+    hint = "check the path and the namespace with bao-backup secrets list, and check --since and --until"
     try:
         mount, name = find_mount(mounts, "", path)
     except SecretNotInBackupError as error:
         return SecretNotInBackupError(doing, f"{why}; in the newest, {error.why}", hint=hint)
     if not has_names(mount):
-        why = f"the engine at {mount.full_path} is {mount.type}, and that type has no history"
-        return ConfigurationError(doing, why, hint=f"policies are below {POLICIES}")
+        why = f"the engine at {mount.full_path} is of type {mount.type}, which has no history"
+        return ConfigurationError(doing, why, hint=f"policies are under {POLICIES}")
     if mount.version == 2 and name.startswith(("data/", "metadata/")):
-        hint = f"write the path as for kv get: {mount.full_path}{name.partition('/')[2]}"
+        hint = f"use the same path as for kv get: {mount.full_path}{name.partition('/')[2]}"
     return SecretNotInBackupError(doing, why, hint=hint)

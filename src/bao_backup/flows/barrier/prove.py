@@ -53,8 +53,8 @@ def prove(source: SnapshotSource, unsealed: Unsealed, *, counted: bool = False) 
 def raise_if_unreadable(source: SnapshotSource, records: OpenedRecords) -> None:
     """If records failed their authentication, record the damage and raise RecordsUnreadableError."""
     if records.unreadable:
-        why = f"the authentication of {count_in_words(records.unreadable, 'record')} fails"
-        raise record_damage(source, RecordsUnreadableError(f"open all of {source.name}", why))
+        why = f"authentication failed for {count_in_words(records.unreadable, 'record')}"
+        raise record_damage(source, RecordsUnreadableError(f"open every record of {source.name}", why))
 
 
 def check_origin(source: SnapshotSource, reading: SnapshotReading, unsealed: Unsealed) -> None:
@@ -63,16 +63,24 @@ def check_origin(source: SnapshotSource, reading: SnapshotReading, unsealed: Uns
     Records the backup as damaged and raises ArchiveForgedError if they differ. Raises KeysUnusableError if
     they need another key than the root key did.
     """
-    doing = f"compare {source.stored.key} with the checksums that its cluster sealed"
+    doing = f"verify {source.stored.key} against its sealed checksums"
     blobs = read_seal_blobs(reading.sealed_sums)
     text = unsealed.seal_key.decrypt(blobs)
     others = {blob.key_id for blob in blobs if blob.key_id} - {blob.key_id for blob in unsealed.barrier.blobs}
     if text is None and others:
-        why = f"not checked: they are sealed with the key {', '.join(sorted(others))}, which was not given"
-        hint = "repeat the option with that key; if the cluster never had it, somebody else made the archive"
+        why = (
+            f"not checked: the checksums are sealed with the key {', '.join(sorted(others))}, which was not "
+            "provided"
+        )
+        hint = (
+            "repeat the option with that key; if the cluster never had that key, somebody else made the "
+            "archive"
+        )
         raise KeysUnusableError(doing, why, hint=hint)
     why = (
-        "the keys of the cluster do not open them" if text is None else _compare_sums(text, reading.contents)
+        "the cluster's keys do not decrypt the checksums"
+        if text is None
+        else _compare_sums(text, reading.contents)
     )
     if why:
         raise record_damage(source, ArchiveForgedError(doing, why))
@@ -85,7 +93,7 @@ def _compare_sums(text: bytes, contents: Contents) -> str:
     except ArchiveError:
         return "the sealed data is not a list of checksums"
     same = sums == {name: contents.members[name] for name in (META, STATE)}
-    return "" if same else "they belong to another archive"
+    return "" if same else "the checksums belong to another archive"
 
 
 def _clear_damage(source: SnapshotSource, records: OpenedRecords) -> None:
@@ -96,7 +104,11 @@ def _clear_damage(source: SnapshotSource, records: OpenedRecords) -> None:
     try:
         remaining = clear_damage(source, *ruled_out)
     except StorageError as error:
-        source.context.reporter.report(f"warning: a record of damage may remain: {error.message}")
+        source.context.reporter.report(
+            f"warning: the backup may still be recorded as damaged: {error.message}"
+        )
         return
     if remaining is not None:
-        source.context.reporter.report(f"warning: it stays recorded as damaged: {remaining.message}")
+        source.context.reporter.report(
+            f"warning: the backup is still recorded as damaged: {remaining.message}"
+        )

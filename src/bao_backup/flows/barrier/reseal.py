@@ -94,8 +94,8 @@ def reseal(
     proven = prove_all(source, unsealed)
     if proven.records.seal_wrapped:
         count = count_in_words(proven.records.seal_wrapped, "record")
-        why = f"Vault Enterprise has wrapped {count} with the seal, and seal wrap is not supported"
-        raise SealUnsupportedError(f"give {source.stored.key} a new seal", why, hint=SEAL_WRAP_HINT)
+        why = f"Vault Enterprise's seal wrap, which is not supported, protects {count}"
+        raise SealUnsupportedError(f"reseal {source.stored.key}", why, hint=SEAL_WRAP_HINT)
     build = partial(_copy, source, unsealed, seal, proven.contents.meta, changed)
     return ResealedArchive(source.stored.key, proven.contents, build, proven.records)
 
@@ -109,7 +109,7 @@ def _copy(
 ) -> Iterator[bytes]:
     text = unsealed.seal_key.decrypt(unsealed.barrier.blobs)
     if text is None:
-        raise KeysRefusedError(f"open {source.stored.key}", "the seal's key does not open it any more")
+        raise KeysRefusedError(f"open {source.stored.key}", "the seal's key no longer opens the backup")
     replaced = {
         **seal.replace_records(unsealed.barrier, text, unsealed.keyrings.root),
         **changed,
@@ -146,12 +146,12 @@ def recipients_of_copy(source: SnapshotSource, store: Store, prefix: str) -> tup
     if is_encrypted(source.stored.key):
         if recipients := proven_recipients(source.receipt, source.context.identities):
             return recipients
-        why = "the backup is encrypted, and no receipt names the recipients for its copy"
+        why = "the backup is encrypted, but no receipt lists the recipients for its copy"
     elif seems_encrypted(store, prefix):
-        why = "backups there are encrypted, and no recipients are known for this one"
+        why = "backups in this target are encrypted, but no recipients are known for this one"
     else:
         return ()
-    hint = "name them with --encrypt-to, or use --file"
+    hint = "pass the recipients with --encrypt-to, or use --file"
     raise ConfigurationError(f"reseal into {store.location}", why, hint=hint)
 
 
@@ -173,8 +173,8 @@ def store_copy(
     for earlier in (stored_key(key, encrypted=encrypted) for encrypted in (False, True)):
         with suppress(ObjectNotFoundError):
             store.head(earlier)
-            hint = "delete that copy and its receipt first, if its keys are lost"
-            why = "this backup was resealed before"
+            hint = "if the keys of that copy are lost, delete the copy and its receipt first"
+            why = "this backup has already been resealed"
             raise ObjectExistsError(f"write {store.location}/{earlier}", why, hint=hint)
     _, contents = writer.write(key, lambda: _with_contents(copy.chunks))
     try:
@@ -183,7 +183,7 @@ def store_copy(
         try:
             store.delete(key)
         except StorageError as error:  # as a lock: the failed proof matters more
-            context.reporter.report(f"warning: {key} stays, without a receipt: {error.why}")
+            context.reporter.report(f"warning: {key} remains in the store without a receipt: {error.why}")
         raise
     namespace, cluster = prefix.split("/")[-2:]
     tool = f"bao-backup {__version__}"
@@ -219,8 +219,8 @@ def _prove_stored(
     built = _BuiltCopy(replace(stored, key=plain_key(stored.key), size=sent.size), copy.build)
     proven = prove_copy(SnapshotSource(built, built.stored, context))
     if proven.contents.sha256 != sent.sha256 or read_back(store, stored, context) != stored_as(sent):
-        why = "it differs from the copy that the new keys open"
-        raise StoredDiffersError(f"verify {store.location}/{stored.key}", why, hint="reseal it again")
+        why = "the stored object differs from the copy that the new keys opened"
+        raise StoredDiffersError(f"verify {store.location}/{stored.key}", why, hint="reseal the backup again")
     return proven
 
 

@@ -155,5 +155,5 @@ def _disk() -> Iterator[None]:
 
 
 def _failed(why: str) -> InternalError:
-    hint = "set TMPDIR to a writable folder with enough space, or give a longer path"
+    hint = "set TMPDIR to a writable folder with enough space, or pass a more specific path"
     return InternalError("sort the secrets in an encrypted temporary file", why, hint=hint)

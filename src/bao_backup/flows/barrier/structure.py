@@ -112,7 +112,7 @@ def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[Structu
         if key in before and key in after:
             moved_from = before[key].location if before[key].location != location else None
             if changed := differing(before[key].settings, node.settings):
-                note = f"{node.title}: other {', '.join(changed)}"
+                note = f"{node.title}: different {', '.join(changed)}"
                 yield StructuralChange(Change.CHANGED, subject, location, note, moved_from)
             elif moved_from and not node.built_in:
                 yield StructuralChange(Change.MOVED, subject, location, node.title, moved_from)
@@ -173,5 +173,5 @@ def _compare_areas(old: ComparedBackup, new: ComparedBackup) -> Iterator[Structu
         location = Location(mount.namespace, mount.path + key.path) if mount else None
         location = location or Location(area.namespace, area.path)
         number = f" ({counts[0]:,} before, {counts[1]:,} after)" if counts[0] != counts[1] else ""
-        note = f"{area.title}{number}; not compared one by one"
+        note = f"{area.title}{number}; not compared individually"
         yield StructuralChange(Change.CHANGED, Subject.AREA, location, note)

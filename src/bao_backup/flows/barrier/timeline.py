@@ -104,7 +104,7 @@ class Timeline:
             alive = self._close(old)
             if left := find_newer_value(old.state, state, new.metadata):
                 alive = step.key if state.state != DELETED else None
-                notes += [f"version {left} is left"] if left != state.version else []
+                notes += [f"version {left} remains"] if left != state.version else []
         elif folder not in self._engines and not mount.is_policies:
             notes.append("new engine")
         change = self._change(step, kind, state, ", ".join(notes))

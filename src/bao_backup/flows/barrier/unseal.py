@@ -94,8 +94,8 @@ def check_namespaces(
     """Raise SecretNotInBackupError if keys were given for a namespace that none of the backups has."""
     for path in namespaces:
         if not any(path in each.namespaces for each in opened):
-            why = "there is no such namespace with a seal of its own, or its parent's keys were not given"
-            hint = "without --namespace-keys, bao-backup secrets list names the sealed namespaces"
+            why = "no such namespace has its own seal, or the keys of its parent were not provided"
+            hint = "to list the sealed namespaces, omit --namespace-keys and run bao-backup secrets list"
             with unless_damaged(sources[-1], SecretNotInBackupError):
                 raise SecretNotInBackupError(f"open the namespace {path}", why, hint=hint)
 

@@ -31,7 +31,7 @@ def load_for_browsing(
         step("start again, unseal, and wait for a leader")
         server.unseal(prepared.key)
     except DrillFailedError as error:
-        hint = "bao-backup drill finds out whether the backup is the cause"
+        hint = "to find out whether the backup is the cause, run bao-backup drill"
         raise DrillInconclusiveError(error.doing, error.why, hint=hint, details=error.details) from error
     server.log_in(prepared)
     context.cancellation.raise_if_cancelled()

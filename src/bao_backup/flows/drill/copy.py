@@ -17,7 +17,9 @@ from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.source import SnapshotSource
 
 _PIECE = 1 << 20
-MORE_ROOM = "this says nothing about the backup; set TMPDIR to a folder with room for four times its size"
+MORE_ROOM = (
+    "this is not a problem with the backup; set TMPDIR to a folder with room for four times the backup's size"
+)
 
 
 class DrillKeys(NamedTuple):
@@ -55,7 +57,7 @@ def prepare_copy(source: SnapshotSource, keys: DrillKeys) -> PreparedCopy:
     for name, namespace in unsealed.namespaces.items():
         text = namespace.seal_key.decrypt(namespace.barrier.blobs)
         if text is None:
-            raise KeysRefusedError(f"open the namespace {name}", "its key does not open it any more")
+            raise KeysRefusedError(f"open the namespace {name}", "the namespace's key no longer opens it")
         parent = keyrings[max((above for above in keyrings if name.startswith(above)), key=len)]
         seal = keys.new_seal()
         changed |= seal.replace_namespace_records(namespace.barrier, text, namespace.keyring, parent)

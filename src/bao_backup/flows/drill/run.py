@@ -66,10 +66,12 @@ class Drill:
 
     def without_keys(self) -> DrillResult:
         """Prove that a server loads the backup. Raises the errors of `with_keys`."""
-        with self._step("read and prove the backup"):
+        with self._step("read and verify the backup"):
             contents = read_contents(self._source)
         self._judge(contents, lambda server: self._load(server, read_chunks(self._source), contents.size))
-        return replace(self._result(), not_checked=("records and mounts: without keys it stays sealed",))
+        return replace(
+            self._result(), not_checked=("records and mounts: without keys, the server stays sealed",)
+        )
 
     def with_keys(self, keys: DrillKeys, canaries: Sequence[Canary]) -> DrillResult:
         """Prove that a server serves the backup's records and mounts, and returns the canaries.
@@ -77,7 +79,7 @@ class Drill:
         Raises ArchiveError and the errors of opening a backup, those of `core.errors.drill`, StorageError
         and InterruptedRunError.
         """
-        with self._step("read and prove the backup"):
+        with self._step("read and verify the backup"):
             prepared = prepare_copy(self._source, keys)
         survey = prepared.survey
         located = [_locate(canary, survey) for canary in canaries]
@@ -99,7 +101,7 @@ class Drill:
         done = self._judge(prepared.archive.original, restore, needs=needs)
         if not records.not_checked:
             return done
-        unknown = f"{count_in_words(records.not_checked, 'record')} of unknown form, which no key opens"
+        unknown = f"{count_in_words(records.not_checked, 'record')} of unknown format, which no key opens"
         return replace(done, not_checked=(*done.not_checked, f"{unknown}: {records.not_checked_names}"))
 
     def statement(self, outcome: DrillResult | DrillFailedError) -> DrilledBackup:
@@ -133,7 +135,11 @@ class Drill:
             damaged = clear_damage(self._source, *ruled_out)
         except StorageError as error:
             return [f"cannot update the record of damage: {error.message}"]
-        return [f"it stays recorded as damaged: {damaged.reason}: {damaged.message}"] if damaged else []
+        return (
+            [f"the backup is still recorded as damaged: {damaged.reason}: {damaged.message}"]
+            if damaged
+            else []
+        )
 
     def _judge(self, contents: Contents, restore: Callable[[RestoredServer], T], *, needs: str = "") -> T:
         """Restore into a new server. If that fails, find out whether the backup is the cause.
@@ -148,25 +154,25 @@ class Drill:
         except DrillFailedError as error:
             failure = error
         self._rule_out_other_causes(failure, needs=needs)
-        self._context.reporter.report("the server works without the backup: trying the backup once more")
-        self._warnings.append(f"a first attempt failed, and the second did not: {failure.why}")
+        self._context.reporter.report("the server works without the backup: retrying with the backup")
+        self._warnings.append(f"the first attempt failed, but the second succeeded: {failure.why}")
         self._steps, self.level = before, None
         return self._attempt(restore)
 
     def _rule_out_other_causes(self, failure: DrillFailedError, *, needs: str) -> None:
         """Raise DrillInconclusiveError unless the server had every reason to accept the backup."""
         if not is_peer(self._program, self._backup):
-            why = f"{failure.why}; the server is {self._program}, and the backup is of {self._backup}"
-            hint = "to judge the backup, name a server of its own release with --server-binary"
+            why = f"{failure.why}; the server is {self._program}, but the backup is from {self._backup}"
+            hint = "to test the backup, select a server of the same release with --server-binary"
         elif needs:
             why = f"{failure.why}; the backup may need {needs}, which a drill's server does not have"
-            hint = "to judge the backup, restore it into a server that is set up as its cluster"
+            hint = "to test the backup, restore it into a server that is configured like its cluster"
         else:
             self._context.reporter.report(f"{failure.why}: restoring an empty snapshot, as a control")
             try:
                 return self._control()
             except DrillFailedError as error:
-                why, hint = f"{failure.why}; it fails without the backup, too: {error.why}", None
+                why, hint = f"{failure.why}; the server also fails without the backup: {error.why}", None
         raise DrillInconclusiveError(failure.doing, why, hint=hint, details=failure.details) from failure
 
     def _control(self) -> None:
@@ -238,7 +244,7 @@ class Drill:
         assert self.contents is not None  # noqa: S101
         warnings = list(self._warnings)
         if self._program.is_other_product(self._backup):
-            warnings.append(f"the backup is of {self._backup}, and the server of the other product")
+            warnings.append(f"the backup is from {self._backup}, but the server is a different product")
         return DrillResult(
             key=self._source.stored.key,
             size=self.contents.size,
@@ -257,12 +263,12 @@ def _locate(canary: Canary, survey: Survey) -> LocatedCanary:
     doing, path = f"find the canary {canary.path}", canary.path.strip("/")
     namespace = max((each for each in survey.tables.namespaces if path.startswith(each)), key=len)
     if namespace in survey.sealed_namespaces:
-        hint = f"give --namespace-keys {namespace.rstrip('/')}=FILE"
+        hint = f"pass --namespace-keys {namespace.rstrip('/')}=FILE"
         raise SecretNotInBackupError(
-            doing, f"the keys of the namespace {namespace} were not given", hint=hint
+            doing, f"the keys of the namespace {namespace} were not provided", hint=hint
         )
     mount, name = find_mount(survey.tables, namespace, path.removeprefix(namespace))
     if not mount.is_kv or not name:
-        why = "it names an engine, and no secret" if mount.is_kv else f"{mount.path} is not a KV engine"
+        why = "the path names an engine, not a secret" if mount.is_kv else f"{mount.path} is not a KV engine"
         raise SecretNotInBackupError(doing, why)
     return LocatedCanary(canary, mount, name)

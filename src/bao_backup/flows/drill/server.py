@@ -56,7 +56,9 @@ class RestoredServer:
                 self._setup.unseal(self._first_key)
             except DrillFailedError:
                 return
-            raise DrillFailedError("load the backup into the drill's server", "it did not apply the backup")
+            raise DrillFailedError(
+                "load the backup into the drill's server", "the server did not apply the backup"
+            )
 
     def unseal(self, key: bytes) -> None:
         """Start the server again with the backup's data, and unseal it."""
@@ -86,14 +88,17 @@ class RestoredServer:
         with self._watched(), closing(self._setup.snapshot()) as stream:
             compared = compare_records(read_records(stream), read_records(copy.chunks()))
         # The backup has these records, and no list of what servers delete on purpose is complete.
-        doing, hint = "compare the restored server with the backup", "find out why it dropped them"
+        doing, hint = (
+            "compare the restored server with the backup",
+            "find out why the server dropped the records",
+        )
         if compared.lasting_lost:
             lost = count_in_words(compared.lasting_lost, "record")
-            why = f"{lost} of secret engines and login methods missing; it holds {compared.describe()}"
+            why = f"the server lost {lost} of secret engines and auth methods; it holds {compared.describe()}"
             raise DrillInconclusiveError(doing, why, hint=hint, details=self._server.read_log())
         # A server writes a few of them again, such as keys that it rotates. All others may have expired.
         if 2 * compared.lasting_held < compared.lasting:
-            raise DrillInconclusiveError(doing, f"it holds {compared.describe()}", hint=hint)
+            raise DrillInconclusiveError(doing, f"the server holds only {compared.describe()}", hint=hint)
         return compared
 
     def ask_mounts(self, mounts: Iterable[Mount]) -> dict[Mount, str]:
@@ -131,6 +136,6 @@ class RestoredServer:
         until = clock.monotonic() + LONGEST
         while (found := self._setup.state()) is not state:
             if self._server.trouble(failed=False) or clock.monotonic() > until:
-                why = f"after {LONGEST:g} s it is {found}"
+                why = f"after {LONGEST:g} s, the server is still {found}"
                 raise DrillInconclusiveError(f"wait for the drill's server to {doing}", why)
             self._context.cancellation.wait(LOOK)

@@ -36,9 +36,11 @@ _NAMED = 3
 _KEPT = 1000
 #: Seconds between two messages on the progress.
 _REPORT_EVERY = 5.0
-_AGAIN = "the same command goes on, and writes nothing twice"
-_UNKNOWN = f"fields that this version does not know are not restored, as the notes of the plan say; {UPGRADE}"
-_OVERWRITE_ALONE = "to write the backup's, name it alone with --overwrite"
+_AGAIN = "rerun the command to continue; nothing is written twice"
+_UNKNOWN = (
+    f"fields that this version does not support are not restored (see the notes in the plan); {UPGRADE}"
+)
+_OVERWRITE_ALONE = "to restore the backup's value, give its own path with --overwrite"
 
 
 class _Row(msgspec.Struct, array_like=True):
@@ -178,9 +180,9 @@ class ManyRestore:
             count += len(lacking)
         if count:
             more = f", and {count - len(named):,} more" if count > len(named) else ""
-            hint = "nothing was written; secrets restore --help names all permissions"
+            hint = "nothing was written; bao-backup secrets restore --help lists all required permissions"
             raise SecretNotWrittenError(
-                "check the permissions", f"the token lacks {', '.join(named)}{more}", hint=hint
+                "start the restore", f"the token lacks {', '.join(named)}{more}", hint=hint
             )
 
     def write(self) -> None:
@@ -200,7 +202,7 @@ class ManyRestore:
         doing = f"restore {self.path}"
         if self._refusals:
             first, others = self.refused[0], self._refusals - 1
-            why = f"{first.path}: {first.note}" + (f"; {others:,} more are not written" if others else "")
+            why = f"{first.path}: {first.note}" + (f"; {others:,} more were not written" if others else "")
             if self._held:
                 why += f"; {count_in_words(self._held, 'dependent item')} held back"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
@@ -214,12 +216,10 @@ class ManyRestore:
         if self._not_replaced:
             raise SecretNotWrittenError(doing, self._not_replaced, hint=self._done)
         if left_out := self.counts[Action.LEFT_OUT]:
-            why = f"the plan leaves out {count_in_words(left_out, 'item')}, as its notes say"
+            why = f"the plan leaves out {count_in_words(left_out, 'item')} (see its notes)"
             raise SecretNotWrittenError(doing, why, hint=f"{self._done}; bao-backup browse shows the rest")
         if self.incomplete:
-            raise SecretNotWrittenError(
-                doing, self.incomplete, hint=f"{self._done}; try the backup before it"
-            )
+            raise SecretNotWrittenError(doing, self.incomplete, hint=f"{self._done}; try the previous backup")
 
     def _take_notes(self, item: Item, found: Found, action: Action) -> list[str]:
         """The notes for an item's row. Also records what they mean for the whole plan."""
@@ -240,7 +240,7 @@ class ManyRestore:
 
     @property
     def _done(self) -> str:
-        return f"{self.written:,} of {self.to_write:,} are written"
+        return f"{self.written:,} of {self.to_write:,} were written"
 
     def _warn(self, *warnings: str) -> None:
         self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
@@ -288,7 +288,7 @@ class ManyRestore:
             path = self._destination.path(item.name)
             if not in_part:
                 self._failures.add(item, path)
-            outcome = "is restored only in part" if in_part else "is not restored"
+            outcome = "is only partly restored" if in_part else "is not restored"
             self._context.reporter.report(f"warning: {printable(path)} {outcome}: {refusal}")
             self._refusals += 1
             if self._refusals <= _KEPT:

@@ -35,7 +35,7 @@ class OneRestore:
         self.path = destination.path(item.name)
         if item.absent:
             raise SecretNotInBackupError(
-                f"restore {self.path}", item.absent, hint="secrets get still reads it"
+                f"restore {self.path}", item.absent, hint="secrets get can still read it"
             )
         found = destination.look(item)
         unrestored = ""
@@ -64,7 +64,7 @@ class OneRestore:
         """Raises SecretNotWrittenError, and SecretWriteUnknownError if the outcome is not known."""
         refusal = write_unless_changed(self._destination, self._item, self._seen)
         if refusal:
-            hint = "check the current secret, and restore again if you still want that"
+            hint = "check the current secret, and restore again if you still want to"
             raise SecretNotWrittenError(f"write {self.path}", refusal, hint=hint)
 
     def _why_no_metadata(self, found: Found) -> str:
@@ -91,7 +91,7 @@ def write_unless_changed(destination: Destination, item: Item, seen: Found) -> s
     try:
         return refusal or destination.read_back(item, seen)
     except SecretNotWrittenError as error:
-        return f"the server has accepted it, but it cannot be read back: {error.why}"
+        return f"the server accepted it, but it cannot be read back: {error.why}"
 
 
 def _find_out(destination: Destination, item: Item, seen: Found, error: SecretWriteUnknownError) -> str:
@@ -105,5 +105,5 @@ def _find_out(destination: Destination, item: Item, seen: Found, error: SecretWr
     if found.presence in (Presence.SAME, Presence.NOT_COMPARED):
         return ""
     if found.presence is Presence.MISSING or found == seen:
-        return f"the write failed ({error.why}), as reading it back shows; the server's log may say why"
+        return f"the write failed ({error.why}), and reading it back confirms that; check the server's log"
     raise error

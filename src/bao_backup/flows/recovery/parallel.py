@@ -23,7 +23,7 @@ def pause_of(context: RunContext) -> Callable[[float, str], None]:
     def pause(seconds: float, why: str) -> None:
         if why not in told:
             told.add(why)
-            context.reporter.report(f"{why}: going on more slowly")
+            context.reporter.report(f"{why}: slowing down")
         context.cancellation.wait(seconds)
 
     return pause

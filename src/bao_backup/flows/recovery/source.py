@@ -67,9 +67,9 @@ def read_items(
         if enable and not name:
             return iter(())
         if first:
-            raise SecretNotInBackupError(doing, "it is no folder", hint="leave out --recursive")
-        hint = "bao-backup secrets history finds the backups that have it"
-        raise SecretNotInBackupError(doing, "the backup has nothing there", hint=hint)
+            raise SecretNotInBackupError(doing, "the path is not a folder", hint="remove --recursive")
+        hint = "to find the backups that have it, run bao-backup secrets history"
+        raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint=hint)
     if first[0] == name and not folder.endswith("/"):
         warn(f"warning: {mount.full_path}{name} itself is not in the folder; restore it without --recursive")
     if mount.version == 2 and not (name or enable):

@@ -58,7 +58,7 @@ class TemporarySettings:
             for progress in self._all:
                 self._end(progress)
         if self._stuck:
-            raise SecretNotWrittenError("put back a temporary setting", self._stuck[0])
+            raise SecretNotWrittenError("reset a temporary setting", self._stuck[0])
 
     def begin_stage(self, stage: int) -> None:
         """Turn on and put back what is due before the writes of this stage."""

@@ -25,8 +25,9 @@ def unrestored_warnings(
     for namespace, titles in sorted(_titles(source, keyrings, mounts).items()):
         if namespace.startswith(top):
             yield (
-                f"warning: not restored in {namespace or 'the root namespace'}: {'; '.join(sorted(titles))}. "
-                "Set up again what is lost: until then, its policies and limits do not apply"
+                f"warning: not restored in {namespace or 'the root namespace'}: "
+                f"{'; '.join(sorted(titles))}. Recreate whatever was lost: until then, its policies and "
+                "limits do not apply"
             )
 
 

@@ -51,11 +51,11 @@ class MemoryRestore:
 
     def _take(self, chunk: bytes, size: int) -> None:
         if self._interrupted.is_set():
-            raise self._cut_off("this side closed the connection")
+            raise self._cut_off("bao-backup closed the connection")
         if not self._cluster.leads(self._address):
             raise self._cut_off("the connection ended")
         if len(self._sent) + len(chunk) > size:
-            raise self._cut_off(f"the snapshot goes on behind the {size} bytes that were announced")
+            raise self._cut_off(f"the snapshot is longer than the announced {size} bytes")
         due = self._fault.after if self._fault is not None else None
         if self._fault is not None and due is not None and due < min(size, len(self._sent) + len(chunk)):
             self._sent += chunk[: due - len(self._sent)]
@@ -66,7 +66,7 @@ class MemoryRestore:
         if fault.stall:
             self.stalled.set()
             closed = self._interrupted.wait(self._stall_seconds)
-            why = "this side closed the connection" if closed else f"no byte for {self._stall_seconds:g} s"
+            why = "bao-backup closed the connection" if closed else f"no data for {self._stall_seconds:g} s"
             raise self._unknown(why) if whole else self._cut_off(why)
         happen(self._cluster, fault)
         raise self._unknown("the connection ended") if whole else self._cut_off("the connection ended")
@@ -76,19 +76,19 @@ class MemoryRestore:
         if not self._cluster.leads(self._address):
             raise self._unknown("the connection ended")
         if self._cluster.refuses:
-            raise RestoreRefusedError(self._doing, f"it answers {self._cluster.refuses}")
+            raise RestoreRefusedError(self._doing, f"the server returned {self._cluster.refuses}")
         try:
             reader = ArchiveReader()
             reader.feed(bytes(self._sent))
             reader.finish()
         except ArchiveError as error:
-            why = f"it answers 500, failed to read snapshot file: {error.why}"
+            why = f"the server returned 500, failed to read snapshot file: {error.why}"
             raise RestoreRefusedError(self._doing, why) from error
         if self._cluster.keys_differ and not self._force:
             words = (
                 "could not verify hash file, possibly the snapshot is using a different set of unseal keys"
             )
-            raise RestoreRefusedError(self._doing, f"it answers 400, {words}")
+            raise RestoreRefusedError(self._doing, f"the server returned 400, {words}")
         self._cluster.accept(bytes(self._sent))
 
     def lost(self, fault: BaoFault) -> None:
@@ -100,4 +100,4 @@ class MemoryRestore:
         return RestoreCutOffError(self._doing, f"{why} after {len(self._sent)} bytes")
 
     def _unknown(self, why: str) -> RestoreUnknownError:
-        return RestoreUnknownError(self._doing, f"{why} after the last byte, before an answer")
+        return RestoreUnknownError(self._doing, f"{why} after the last byte, before a response")

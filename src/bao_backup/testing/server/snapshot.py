@@ -39,7 +39,7 @@ class MemorySnapshot:
         """Yield chunks of at most 1 MiB, and raise the fault when it is due."""
         for chunk in self._chunks():
             if self._closed.is_set():
-                raise self._cut_off("this side closed the connection")
+                raise self._cut_off("bao-backup closed the connection")
             if not self._cluster.leads(self._address):
                 raise self._cut_off("the connection ended")
             self._given += len(chunk)
@@ -67,11 +67,11 @@ class MemorySnapshot:
         if fault.stall:
             self.stalled.set()
             if not self._closed.wait(self._stall_seconds):
-                why = f"no byte for {self._stall_seconds:g} s, after {self._given} bytes"
-                raise SnapshotStalledError(f"read the snapshot of {self._address}", why)
-            raise self._cut_off("this side closed the connection")
+                why = f"no data for {self._stall_seconds:g} s, after {self._given} bytes"
+                raise SnapshotStalledError(f"take a snapshot of {self._address}", why)
+            raise self._cut_off("bao-backup closed the connection")
         happen(self._cluster, fault)
 
     def _cut_off(self, why: str) -> SnapshotCutOffError:
-        doing = f"read the snapshot of {self._address}"
+        doing = f"take a snapshot of {self._address}"
         return SnapshotCutOffError(doing, f"{why} after {self._given} bytes")

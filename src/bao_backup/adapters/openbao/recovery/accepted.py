@@ -32,8 +32,8 @@ class AcceptedFields:
             return ""
         if not self._accepted:
             return f"this server has no {self._path}"
-        outcome = "it is not written; create it by hand" if whole else "only its other fields can be restored"
-        return f"this server does not know {', '.join(unknown)}, which the backup has set, so {outcome}"
+        outcome = "it is skipped; create it by hand" if whole else "only its other fields can be restored"
+        return f"this server does not support {', '.join(unknown)}, which the backup uses, so {outcome}"
 
     @cached_property
     def _accepted(self) -> Collection[str] | None:

@@ -42,10 +42,10 @@ def find_destination(
     mismatch = ""
     if version != place.version:
         old, new = (f"{engine}{'data/' * (each == 2)}PATH" for each in (place.version, version))
-        upgrade = f"; bao kv enable-versioning {engine} upgrades it" if version == 1 else ""
+        upgrade = f"; to upgrade it, run bao kv enable-versioning {engine}" if version == 1 else ""
         mismatch = (
-            f"{engine} is KV version {version}, and the backup's engine is version {place.version}: "
-            f"applications and policies need {new}, not {old}"
+            f"{engine} is KV version {version}, but the backup's engine is version {place.version}: "
+            f"applications and policies must use {new} instead of {old}"
         )
         if place.name:
             mismatch += upgrade
@@ -69,9 +69,11 @@ def find_engine(session: Session, place: Place, types: Collection[str], what: st
         doing, f"there is no {what} engine at {place.engine or place.path}", hint=place.hint
     )
     if reply.status == 403 and "preflight" in reply.errors():
-        raise SecretNotWrittenError(doing, f"{missing.why}, or the token has no right there", hint=place.hint)
+        raise SecretNotWrittenError(
+            doing, f"{missing.why}, or the token has no permission on that path", hint=place.hint
+        )
     if reply.status != 200:
-        raise session.refused(doing, reply, f"a right on {place.path}")
+        raise session.refused(doing, reply, f"a permission on {place.path}")
     try:
         found = msgspec.convert(reply.decode().get("data"), Engine)
     except msgspec.ValidationError:
@@ -82,7 +84,7 @@ def find_engine(session: Session, place: Place, types: Collection[str], what: st
     if found.type not in types or place.engine not in ("", engine):
         raise missing
     if not place.folder.startswith(engine):
-        raise SecretNotWrittenError(doing, "it names an engine, and no secret", hint=f"write {engine}")
+        raise SecretNotWrittenError(doing, "the path names an engine, not a secret", hint=f"use {engine}")
     return Engine(engine, found.type, found.options, found.config)
 
 

@@ -51,8 +51,8 @@ class ServerFolder(ABC):
         found = self.look(item)
         if found.presence in (Presence.SAME, Presence.NOT_COMPARED):
             return ""
-        outcome = "is not there" if found.presence is Presence.MISSING else "reads back differently"
-        return f"the server has accepted it, but it {outcome}" + (found.note and f": {found.note}")
+        outcome = "is missing" if found.presence is Presence.MISSING else "reads back differently"
+        return f"the server accepted it, but it {outcome}" + (found.note and f": {found.note}")
 
     def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
         """Those of these rights that the token does not have."""

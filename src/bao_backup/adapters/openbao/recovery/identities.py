@@ -146,7 +146,7 @@ def alias_item(namespace: str, method: Method, alias: Alias) -> Item:
         f"{namespace}{IDENTITY}{_write_path(alias)}/id/{alias.id}",
         body,
         {"methods": {method.path: method.old_accessor}},
-        note=f"binds {who} of {method.path} to its {'external group' if alias.of_group else 'entity'} again",
+        note=f"rebinds {who} of {method.path} to its {'external group' if alias.of_group else 'entity'}",
         stage=Stage.BASIS,
     )
 
@@ -154,9 +154,9 @@ def alias_item(namespace: str, method: Method, alias: Alias) -> Item:
 def mfa_item(namespace: str, methods: Iterable[Method], rule: MfaRule) -> Item:
     """The item that makes an MFA rule apply to these methods again."""
     old = {method.path: method.old_accessor for method in methods}
-    note = f"applies the MFA rule to {', '.join(old)} again"
+    note = f"reapplies the MFA rule to {', '.join(old)}"
     if {*rule.accessors} - {*old.values()}:
-        note += "; if it names other disabled methods, the server makes it drop them"
+        note += "; the server removes any other disabled methods from the rule"
     return Item(namespace + IDENTITY + _write_path(rule), {}, {"methods": old}, note=note, stage=Stage.BASIS)
 
 
@@ -190,7 +190,7 @@ class Binder(ServerFolder):
         try:
             return self._bind(item)
         except SecretWriteUnknownError as error:  # only a new plan reads bindings
-            return f"the server may not have taken it ({error.why}); the same command finds out"
+            return f"the server may not have stored it ({error.why}); rerun the command to find out"
 
     def _bind(self, item: Item) -> str:
         accessors = {old: self._accessor(path) for path, old in item.settings["methods"].items()}
@@ -233,9 +233,9 @@ class Binder(ServerFolder):
             body = {"mfa_method_ids": rule.get("mfa_method_ids"), _ACCESSORS: wanted}
             if not (refusal := self._session.post(path, body, secrets=())):
                 stored = _texts(self._session.read(path) or {}, _ACCESSORS)
-                return "" if {*wanted} <= {*stored} else "the server has not stored the new accessor"
+                return "" if {*wanted} <= {*stored} else "the server did not store the new accessor"
         return (
-            refusal if table else f"{refusal}; read on {self._namespace}sys/auth is needed to find that one"
+            refusal if table else f"{refusal}; finding that accessor needs read on {self._namespace}sys/auth"
         )
 
 

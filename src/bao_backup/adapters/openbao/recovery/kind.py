@@ -134,10 +134,10 @@ class Fields(Part):
         unseen = ", ".join(self.split(item, fields)[1])
         loss = f"{REPLACED}; it also replaces {unseen}, which may have been rotated" if unseen else REPLACED
         if changed := self.differing(item, fields):
-            notes = (f"other {', '.join(changed)} at the server", self.why_unsupported(item))
+            notes = (f"different {', '.join(changed)} on the server", self.why_unsupported(item))
             return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), loss=loss)
         if unseen:
-            note, loss = f"the server does not return {unseen}", f"the write replaces {unseen} at the server"
+            note, loss = f"the server does not return {unseen}", f"the write replaces {unseen} on the server"
             return Found(Presence.NOT_COMPARED, state, note, loss=loss, replaceable=True)
         return Found(Presence.SAME, state)
 
@@ -175,7 +175,7 @@ class Fields(Part):
 
     def _read_back(self, item: Item) -> str:
         changed = self.differing(item, self.read(item.name) or {})
-        return f"the server has stored it with other {', '.join(changed)}" if changed else ""
+        return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def read(self, name: str) -> dict[str, Any] | None:
         """The server's fields. None if it has no such object."""

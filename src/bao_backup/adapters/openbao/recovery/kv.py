@@ -128,7 +128,7 @@ class VersionedFolder(_KvFolder):
         for write in writes_of(item, found):
             if refusal := self._session.post(self._api(write.part, item.name), write.body):
                 has_value = any(each.part == "data" for each in done)
-                return f"its value is written, but not its metadata: {refusal}" if has_value else refusal
+                return f"the value was written, but not the metadata: {refusal}" if has_value else refusal
             done.append(write)
         return ""
 
@@ -139,16 +139,16 @@ class VersionedFolder(_KvFolder):
             answer = self._session.read(self._api("data", item.name), optional=True) or {}
             if (answer.get("metadata") or {}).get("version") == version:
                 if not same_value(item.data, answer.get("data"), rounded=True):
-                    return "the server has stored another value"
+                    return "the server stored a different value"
                 unconfirmed = False
         if not (unconfirmed or seen.state["changes"]):
             return ""
         path = self._api("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
         if metadata is None or (unconfirmed and metadata.current_version < version):
-            return "the server has accepted it, but it is not there"
+            return "the server accepted it, but it is missing"
         changed = unstored_metadata(item, seen, metadata)
-        return f"the server has stored it with other {', '.join(changed)}" if changed else ""
+        return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def _held(self, item: Item) -> Held:
         if self._blind:

@@ -15,7 +15,7 @@ from bao_backup.core.recovery.plan import Found, Presence, Right
 from bao_backup.core.recovery.roles import CEL_ROLES, CERT, CRLS, ROLE_FOLDERS
 from bao_backup.core.text import count_in_words
 
-_NOT_FETCHED = "the server cannot fetch the list from its URL; try again when that answers"
+_NOT_FETCHED = "the server cannot fetch the list from its URL; try again when that URL responds"
 _FETCH_REASONS = (Reason('Get "', _NOT_FETCHED), Reason("fetching CRL from", _NOT_FETCHED))
 
 
@@ -46,7 +46,8 @@ class CrlFolder(ServerFolder):
             return Found(Presence.SAME, note="the server fetches this list itself")
         if lacking := len({*item.data["serials"]} - {*fields["serials"]}):
             note = (
-                f"the server's list lacks {count_in_words(lacking, 'revoked certificate')}, and keeps its own"
+                "the server keeps its own list, which is missing "
+                f"{count_in_words(lacking, 'revoked certificate')}"
             )
             return Found(Presence.MISSING, fields, note)
         return Found(Presence.SAME)
@@ -63,7 +64,7 @@ class CrlFolder(ServerFolder):
         try:
             crl = _list_of(serials)
         except ValueError:
-            return "it has a serial number that no new revocation list may have"
+            return "the list has a serial number that the server does not accept in a new revocation list"
         return self._session.post(self.path(item.name), {"crl": crl})
 
 

@@ -44,8 +44,10 @@ def has_namespace(session: Session, item: Item) -> bool:
     """Whether the namespace of a `namespace_item` exists. Raises SecretNotWrittenError if it is going."""
     found = session.read(item.name)
     if found and found.get("tainted"):
-        why = "the server is still deleting it"
-        raise SecretNotWrittenError(f"restore {item.guards}", why, hint="try again when it is gone")
+        why = "the server is still deleting this namespace"
+        raise SecretNotWrittenError(
+            f"restore {item.guards}", why, hint="try again when the deletion has finished"
+        )
     return found is not None
 
 
@@ -66,9 +68,9 @@ class Enabling(ServerFolder):
         if not (entry := self._read()):
             return Found(Presence.MISSING)
         if entry.get("type", "").removeprefix("ns_") != item.data.get("type", ""):
-            return Found(Presence.KEPT, note="the server has a mount of another type there")
+            return Found(Presence.KEPT, note="the server has a mount of a different type at this path")
         if changed := other_tuning(item.data, entry):
-            return Found(Presence.KEPT, {"changed": changed}, f"other {', '.join(changed)} at the server")
+            return Found(Presence.KEPT, {"changed": changed}, f"different {', '.join(changed)} on the server")
         self._session.absent.discard(item.guards)
         return Found(Presence.SAME)
 
@@ -92,7 +94,9 @@ class Enabling(ServerFolder):
         if "changed" not in found.state:
             return super().read_back(item, seen)
         self._session.absent.discard(item.guards)
-        return Incomplete(f"it is enabled, but the server has not stored {', '.join(found.state['changed'])}")
+        return Incomplete(
+            f"the mount is enabled, but the server did not store {', '.join(found.state['changed'])}"
+        )
 
     def _read(self) -> dict[str, Any] | None:
         if self._mount is None:

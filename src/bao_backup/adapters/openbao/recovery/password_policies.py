@@ -50,12 +50,15 @@ class PasswordPolicies(Fields):
         if not item.beside:
             return super().look(item)
         if not self._session.is_absent(self.path(item.name)) and self._status(item.name) == 403:
-            note = "the token may not read it; if it is lost, no password can be generated with it"
+            note = (
+                "the token is not allowed to read it; if it is missing, passwords cannot be generated with it"
+            )
             return Found(Presence.NOT_COMPARED, note=note)
         found = super().look(item)
         if found.presence is Presence.DIFFERENT:
             return replace(
-                found, note=f"{found.note}; other engines may use it, so name it alone to replace it"
+                found,
+                note=f"{found.note}; other engines may use it, so restore it by its own path to replace it",
             )
         return found
 

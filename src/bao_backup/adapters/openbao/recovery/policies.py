@@ -34,7 +34,7 @@ class PolicyFolder(ServerFolder):
         state = {"digest": digest_of(fields), "cas": answer.get("version")}
         if not changed:
             return Found(Presence.SAME, state)
-        note = f"other {', '.join(changed)} at the server"
+        note = f"different {', '.join(changed)} on the server"
         if self._folder + item.name == "default":
             note += "; logins get this policy unless their role opts out"
         return Found(Presence.DIFFERENT, state, note, loss=REPLACED, plan_warning=self._lockout_warning(item))
@@ -43,8 +43,8 @@ class PolicyFolder(ServerFolder):
         if self._folder + item.name not in self._own_policies:
             return ""
         return (
-            f"the token of this restore has the policy {self.path(item.name)}, and the backup's rules apply "
-            "to it at once: if they allow less, later writes fail, and you may need another login"
+            f"this restore's token has the policy {self.path(item.name)}, and the backup's rules apply "
+            "immediately: if they allow less, later writes fail and you may need a different login"
         )
 
     @cached_property

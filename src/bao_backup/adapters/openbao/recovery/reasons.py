@@ -21,30 +21,43 @@ class Reason(NamedTuple):
     words: str
 
 
-TOO_LARGE = "it is too large for the server"
-_LISTENER = "of the server's listener"
+TOO_LARGE = "the item is too large for the server"
+_LISTENER = "in the server's listener"
 #: What any write may get.
 _COMMON = (
     Reason("check-and-set", CONFLICT),
-    Reason("key being too large", "its path is too long for the server's storage"),
-    Reason("value being too large", f"{TOO_LARGE}; raise max_entry_size of its storage"),
+    Reason("key being too large", "the path is too long for the server's storage"),
+    Reason(
+        "value being too large", f"{TOO_LARGE}; raise max_entry_size in the server's storage configuration"
+    ),
     Reason("too large", TOO_LARGE),
     Reason("JSON string value exceeds", f"{TOO_LARGE}; raise max_json_string_value_length {_LISTENER}"),
-    Reason("JSON object exceeds", f"it has too many fields; raise max_json_object_entry_count {_LISTENER}"),
-    Reason("JSON array exceeds", f"it has too long a list; raise max_json_array_element_count {_LISTENER}"),
-    Reason("exceeds allowed nesting depth", f"it is nested too deeply; raise max_json_depth {_LISTENER}"),
     Reason(
-        "maximum number of strings", f"it has too many strings; raise max_request_json_strings {_LISTENER}"
+        "JSON object exceeds", f"the item has too many fields; raise max_json_object_entry_count {_LISTENER}"
+    ),
+    Reason(
+        "JSON array exceeds",
+        f"the item has a list that is too long; raise max_json_array_element_count {_LISTENER}",
+    ),
+    Reason(
+        "exceeds allowed nesting depth", f"the item is nested too deeply; raise max_json_depth {_LISTENER}"
+    ),
+    Reason(
+        "maximum number of strings",
+        f"the item has too many strings; raise max_request_json_strings {_LISTENER}",
     ),
     Reason("maximum estimated memory", f"{TOO_LARGE}; raise max_request_json_memory {_LISTENER}"),
-    Reason("plugin not found in the catalog", "the server lacks its plugin, or that version; register it"),
+    Reason(
+        "plugin not found in the catalog",
+        "its plugin, or that version of it, is missing on the server; register the plugin",
+    ),
     Reason(
         ("failed to parse policy", "invalid capability"),
-        "it has a capability that this server does not know; secrets get shows its rules",
+        "the policy has a capability that this server does not support; secrets get shows its rules",
     ),
     Reason(
         ("failed to parse policy", "invalid key"),
-        "it has a keyword that this server does not know; secrets get shows its rules",
+        "the policy has a keyword that this server does not support; secrets get shows its rules",
     ),
 )
 

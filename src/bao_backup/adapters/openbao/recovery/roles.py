@@ -28,7 +28,7 @@ from bao_backup.core.recovery.roles import (
     write_warning,
 )
 
-_REASONS = (Reason("role_id already in use", "another role has its role id"),)
+_REASONS = (Reason("role_id already in use", "another role already has this role id"),)
 
 
 class RoleFolder(ServerFolder):
@@ -60,7 +60,7 @@ class RoleFolder(ServerFolder):
         if fields is None:
             return Found(Presence.MISSING, state, self._why_unsupported(item), warning)
         if changed := differing_fields(item.data, fields):
-            notes = (f"other {', '.join(changed)} at the server", self._why_unsupported(item))
+            notes = (f"different {', '.join(changed)} on the server", self._why_unsupported(item))
             return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), warning, loss=REPLACED)
         return Found(Presence.SAME, state)
 
@@ -78,7 +78,7 @@ class RoleFolder(ServerFolder):
         if refusal := self._session.post(self.path(item.name), body, secrets=private, reasons=_REASONS):
             return refusal
         changed = differing_fields(item.data, self.read(item.name) or {})
-        return f"the server has stored it with other {', '.join(changed)}" if changed else ""
+        return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def _why_unsupported(self, item: Item) -> str:
         """A field that the server would ignore may be a restriction, such as `token_strictly_bind_ip`."""
@@ -91,17 +91,19 @@ def find_method(session: Session, place: Place, kind: str) -> Engine:
     path = place.path.removeprefix(place.namespace)
     reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
     if reply.status == 403 and "preflight" in reply.errors():
-        why = "there is no auth method, or the token has no right there"
+        why = "there is no auth method at that path, or the token has no permission on it"
         raise SecretNotWrittenError(doing, why, hint=place.hint)
     if reply.status != 200:
-        raise session.refused(doing, reply, f"a right on {place.path}")
+        raise session.refused(doing, reply, f"a permission on {place.path}")
     found = reply.decode().get("data")
     if not isinstance(found, dict):
         raise SecretNotWrittenError(doing, NO_SERVER)
     engine, method = f"{place.namespace}{AUTH}{found.get('path')}", str(found.get("type"))
     if kind_of(method) != kind:
-        raise SecretNotWrittenError(doing, f"{engine} is of the type {method}", hint=place.hint)
+        raise SecretNotWrittenError(doing, f"{engine} is of type {method}", hint=place.hint)
     roles = RoleFolder(session, engine, kind)
     if place.folder != roles.path("") and (place.folder != engine or f"{place.path}/" == roles.path("")):
-        raise SecretNotWrittenError(doing, "it is not the path of roles", hint=f"write {roles.path('')}")
+        raise SecretNotWrittenError(
+            doing, "this method does not keep its roles at that path", hint=f"use {roles.path('')}"
+        )
     return Engine(engine, method, config=found.get("config") or {})

@@ -30,7 +30,7 @@ from bao_backup.core.recovery.plan import Right
 from bao_backup.net.client import Client, NoAnswerError
 from bao_backup.net.proxy import Proxy
 
-NO_SERVER = "the answer is not that of a server"
+NO_SERVER = "the response is not from OpenBao or Vault"
 #: The size limit of a response, in bytes: a large secret, or the names of a large folder.
 _ANSWER_LIMIT = 256 << 20
 #: Seconds for which an idle connection is used again. A write must not meet a proxy's idle timeout.
@@ -128,9 +128,9 @@ class Session:
         reply = self.call(doing, "POST", path, body)
         if secrets is not None and not known_reason(reply, reasons):
             if reply.status == 400:
-                return f"the server answers {reply.describe(tuple(secrets))}"
+                return f"the server returned {reply.describe(tuple(secrets))}"
             if reply.status == 500 and not is_turned_away(reply):
-                raise SecretWriteUnknownError(doing, f"it answers {reply.describe(tuple(secrets))}")
+                raise SecretWriteUnknownError(doing, f"the server returned {reply.describe(tuple(secrets))}")
         return self.judge(doing, path, reply, reasons)
 
     def judge(self, doing: str, path: str, reply: Reply, reasons: Sequence[Reason] = ()) -> str:
@@ -140,7 +140,7 @@ class Session:
         if reply.status in (400, 500) and (known := known_reason(reply, reasons)):
             return known
         if reply.status == 400:
-            return "the server refuses its content (400)"
+            return "the server rejected the content (400)"
         if reply.status == 413:
             return TOO_LARGE
         sealed = reply.status == 503 and "sealed" in reply.errors()
@@ -148,7 +148,7 @@ class Session:
             raise self.refused(doing, reply, f"create and update on {path}")
         # A proxy answered, or a leader failed while Raft may have taken the write.
         raise SecretWriteUnknownError(
-            doing, NO_SERVER if reply.status < 300 else f"it answers {reply.status}"
+            doing, NO_SERVER if reply.status < 300 else f"the server returned {reply.status}"
         )
 
     def accepted_fields(self, path: str) -> Collection[str] | None:
@@ -171,7 +171,7 @@ class Session:
         """Those of these rights that the token does not have. Raises SecretNotWrittenError."""
         if not rights:
             return []
-        doing = f"ask for the token's permissions at {self.address}"
+        doing = f"read the token's permissions from {self.address}"
         paths = sorted({each.path for each in rights})
         # A token may ask only in its own namespace, which is this path's or one above it.
         above = [paths[0][: end + 1] for end, each in enumerate(paths[0]) if each == "/"]
@@ -204,20 +204,22 @@ class Session:
     def refused(self, doing: str, reply: Reply, needed: str) -> SecretNotWrittenError:
         """The error for a refused request. `needed` names the right that it takes."""
         if is_unknown_token(reply):
-            why = "the token may not do that: it is unknown there, or has expired"
+            why = "permission denied: the token is unknown to the server, or has expired"
             return SecretNotWrittenError(doing, why, hint="log in again")
         if reply.status == 403:
-            why = f"the token may not do that: it needs {needed}"
-            return SecretNotWrittenError(doing, why, hint="secrets restore --help names all permissions")
+            why = f"permission denied: the token needs {needed}"
+            return SecretNotWrittenError(
+                doing, why, hint="bao-backup secrets restore --help lists all required permissions"
+            )
         if reply.status == 404:
-            hint = "--enable creates one that the backup has"
+            hint = "if the backup has it, --enable creates it"
             return SecretNotWrittenError(doing, "there is no such engine or namespace", hint=hint)
         known = {
             200: NO_SERVER,
-            429: "a rate limit has refused it for too long",
+            429: "a rate limit kept rejecting the request",
             503: "the server or the namespace is sealed",
         }
-        return SecretNotWrittenError(doing, known.get(reply.status, f"it answers {reply.status}"))
+        return SecretNotWrittenError(doing, known.get(reply.status, f"the server returned {reply.status}"))
 
     def _get(
         self, capability: str, path: str, query: str, *, optional: bool = False, unset: bool = False

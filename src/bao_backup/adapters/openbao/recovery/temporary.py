@@ -124,22 +124,22 @@ class TemporaryFlag(Fields):
         path = self.path("")
         if self._held:
             self._wanted = bool(writes)
-            yield f"an interrupted restore has left {self.flag} on at {path}; this one puts it back"
+            yield f"an interrupted restore left {self.flag} enabled at {path}; this restore resets it"
         elif self._is_on():
             self._wanted = bool(writes)  # the backup's configuration may turn it off first
             if not self._on_in_backup:
                 yield (
-                    f"{self.flag} is on at {path}, unlike in the backup. If an interrupted restore has left "
-                    f"it so, run this when the restore is complete: {self._command}"
+                    f"{self.flag} is enabled at {path}, but not in the backup. If an interrupted restore "
+                    f"left it enabled, run this when the restore is complete: {self._command}"
                 )
         elif writes and (why := self._why_impossible()):
-            yield f"{self.flag} cannot be turned on at {path} during the restore ({why}), so {self.without}"
+            yield f"{self.flag} cannot be enabled at {path} during the restore ({why}), so {self.without}"
         elif writes:
             self._wanted = True
             if self.protects and not self.is_mounted:
                 yield (
-                    f"{self._engine} is open to clients for a moment before {self.flag} is turned on, "
-                    f"so {self.without}"
+                    f"{self._engine} is briefly open to clients before {self.flag} is enabled, so "
+                    f"{self.without}"
                 )
 
     def prepare(self) -> None:
@@ -163,7 +163,7 @@ class TemporaryFlag(Fields):
         if not (refusal := self._set({self.flag: True} | companions)):
             return ""
         self._held = False
-        return f"{self.flag} could not be turned on at {self.path('')} ({refusal}), so {self.without}"
+        return f"{self.flag} could not be enabled at {self.path('')} ({refusal}), so {self.without}"
 
     def revert(self) -> str:
         """See `TemporarySetting`."""
@@ -178,10 +178,10 @@ class TemporaryFlag(Fields):
         """See `TemporarySetting`."""
         if not self._held:
             return ""
-        left = f"{self.flag} is still on at {self.path('')}: {why}"
+        left = f"{self.flag} is still enabled at {self.path('')}: {why}"
         if self._marker.exists:
-            return f"{left}. The same command with the same token puts it back, and so does: {self._command}"
-        return f"{left}. To put it back, run: {self._command}"
+            return f"{left}. To reset it, rerun the command with the same token, or run: {self._command}"
+        return f"{left}. To reset it, run: {self._command}"
 
     @cached_property
     def _marker(self) -> _Marker:
@@ -203,7 +203,7 @@ class TemporaryFlag(Fields):
         except (SecretNotWrittenError, SecretWriteUnknownError) as error:
             refusal = error.why
         stored = bool((self._session.read(self.path("")) or {}).get(self.flag))
-        return "" if stored == fields[self.flag] else refusal or "the server has ignored the write"
+        return "" if stored == fields[self.flag] else refusal or "the server ignored the write"
 
     def _is_on(self) -> bool:
         return bool((self._session.read(self.path(""), optional=True) or {}).get(self.flag))

@@ -40,7 +40,7 @@ class LeaderSnapshot:
         self._route = route
         self._token = token
         self._connection = connect()
-        self._doing = f"read the snapshot of {self._connection.place}"
+        self._doing = f"take a snapshot of {self._connection.place}"
         self._stream: HttpSnapshot | None = None
         self._before: LeaderPosition | None = None
         self._closed = False
@@ -76,8 +76,8 @@ class LeaderSnapshot:
             self._maybe_balanced = True
             if self.dropped >= NODES_BEHIND_AN_ADDRESS:
                 self._refuse_several_clusters()
-                said = f"a load balancer gave {self.dropped} requests in a row to other nodes than the leader"
-                raise WrongNodeError(self._doing, f"{said}; of the last snapshot, {why}")
+                said = f"a load balancer sent {self.dropped} requests in a row to nodes other than the leader"
+                raise WrongNodeError(self._doing, f"{said}; last snapshot: {why}")
             self._request()
 
     def close(self) -> None:
@@ -93,8 +93,8 @@ class LeaderSnapshot:
         if self._before is not None:
             self.leader_check = LeaderCheck(index=self._before.applied)
         else:
-            said = "without one" if reply.status == 200 else str(reply.status)
-            self.leader_check = LeaderCheck(problem=f"sys/leader answers {said}")
+            said = "no index" if reply.status == 200 else str(reply.status)
+            self.leader_check = LeaderCheck(problem=f"sys/leader returned {said}")
 
     def _learn_position_or_give_up(self, failure: LeaderLostError) -> None:
         """Ask again after a failure. A proxy may block `sys/leader` with 5xx, or by closing the connection.
@@ -109,7 +109,7 @@ class LeaderSnapshot:
         except LeaderLostError as error:
             if error.why != failure.why or error.hint == BALANCER:
                 raise
-            self.leader_check = LeaderCheck(problem=f"sys/leader fails: {error.why}")
+            self.leader_check = LeaderCheck(problem=f"sys/leader failed: {error.why}")
 
     def _request(self) -> None:
         self._connection = connection = self._connect()
@@ -121,7 +121,7 @@ class LeaderSnapshot:
             raise
         if self._closed:
             self._stream.close()
-            raise SnapshotCutOffError(self._doing, "this side closed the connection")
+            raise SnapshotCutOffError(self._doing, "bao-backup closed the connection")
 
     def _refuse_several_clusters(self) -> None:
         """Name the cause if another cluster behind the balancer has refused the token or sent its data."""
@@ -140,7 +140,7 @@ class LeaderSnapshot:
     def _ask_again(self) -> LeaderPosition:
         reply = self._ask_leader()
         if (position := _position_in(reply)) is None:
-            raise LeaderLostError(self._doing, f"sys/leader answers {reply.describe()} now")
+            raise LeaderLostError(self._doing, f"sys/leader now returned {reply.describe()}")
         return position
 
     def _ask_leader(self) -> Reply:

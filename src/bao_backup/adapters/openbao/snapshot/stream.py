@@ -66,7 +66,7 @@ class HttpSnapshot:
                 self._closed = True
                 self._release()
         if empty:
-            raise SnapshotError(self._doing, "it sent an empty body")
+            raise SnapshotError(self._doing, "the server sent an empty response")
 
     def close(self) -> None:
         """Close the connection. A blocked read in another thread ends at once."""
@@ -129,7 +129,7 @@ class HttpSnapshot:
         try:
             count = receive(room)
         except TimeoutError as error:
-            why = f"no byte for {self._stall_seconds:g} s"
+            why = f"no data for {self._stall_seconds:g} s"
             raise SnapshotStalledError(self._doing, f"{why}, after {self._received} bytes") from error
         except http.client.IncompleteRead as error:
             self._received += len(error.partial)
@@ -142,7 +142,7 @@ class HttpSnapshot:
         return count
 
     def _cut_off(self, why: str) -> SnapshotCutOffError:
-        why = "this side closed the connection" if self._closed else why
+        why = "bao-backup closed the connection" if self._closed else why
         return SnapshotCutOffError(self._doing, f"{why} after {self._received} bytes")
 
     def _release(self) -> None:
@@ -160,7 +160,7 @@ def begin(connection: ServerConnection, token: str, stall_seconds: float) -> Htt
 
     Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError or SnapshotError.
     """
-    doing = f"read the snapshot of {connection.place}"
+    doing = f"take a snapshot of {connection.place}"
     retries = Retries(connection, "GET", SNAPSHOT, token)
     while True:
         try:
@@ -170,7 +170,7 @@ def begin(connection: ServerConnection, token: str, stall_seconds: float) -> Htt
         stream_socket: socket.socket = connection.sock
         try:
             if connection.ended:
-                raise LeaderLostError(doing, "this side closed the connection")
+                raise LeaderLostError(doing, "bao-backup closed the connection")
             response = _ask(doing, connection, token, stall_seconds)
             if response.status == 200:
                 _check_type(doing, response)
@@ -207,7 +207,11 @@ def _check_type(doing: str, response: http.client.HTTPResponse) -> None:
     kind = response.headers.get_content_type()
     if kind != "application/gzip":
         response.close()
-        raise SnapshotError(doing, f"it sent {kind}, not a snapshot", hint="look for a proxy in between")
+        raise SnapshotError(
+            doing,
+            f"the server sent {kind}, not a snapshot",
+            hint="check for a proxy between bao-backup and the server",
+        )
 
 
 def _read_refusal(response: http.client.HTTPResponse) -> Reply:
@@ -220,12 +224,12 @@ def _read_refusal(response: http.client.HTTPResponse) -> Reply:
 
 def _error(doing: str, reply: Reply, token: str, *, balanced: bool) -> BaoBackupError:
     """The error for a response that is not a snapshot."""
-    why = f"it answers {reply.describe((token,))}"
+    why = f"the server returned {reply.describe((token,))}"
     if balanced:
-        return WrongNodeError(doing, f"a load balancer gave each request to a standby: {why}")
+        return WrongNodeError(doing, f"a load balancer sent every request to a standby: {why}")
     if refusal := read_refusal(doing, reply, (token,)):
         return refusal
     if reply.status == 403:
-        hint = f"{SnapshotDeniedError.default_hint}, and the token must be of the root namespace"
+        hint = f"{SnapshotDeniedError.default_hint}, and the token must belong to the root namespace"
         return SnapshotDeniedError(doing, why, hint=hint)
     return SnapshotError(doing, why)

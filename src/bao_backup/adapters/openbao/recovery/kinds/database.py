@@ -36,22 +36,27 @@ _ROTATION = "error setting credentials"
 _REASONS = (
     Reason(
         "error verifying connection",
-        f"the server cannot log in to the database with it: {_STALE}; try a newer backup",
+        f"the server cannot log in to the database with these credentials: {_STALE}; try a newer backup",
     ),
-    Reason("is not an allowed role", "it is not among the allowed_roles of its connection; add it there"),
-    Reason("failed to find entry for connection", "the server lacks its connection; restore that first"),
-    Reason("no password policy found", "the server lacks its password policy"),
-    Reason("failed to generate password", "the server cannot generate a password by its password policy"),
-    Reason("unsupported credential_type", "the plugin of its connection does not offer its credential_type"),
+    Reason("is not an allowed role", "the role is not in the allowed_roles of its connection; add it there"),
+    Reason(
+        "failed to find entry for connection",
+        "its connection is missing on the server; restore the connection first",
+    ),
+    Reason("no password policy found", "its password policy is missing on the server"),
+    Reason("failed to generate password", "the server cannot generate a password with its password policy"),
+    Reason("unsupported credential_type", "the connection's plugin does not support its credential_type"),
     Reason("names must be unique", "a role and a static role cannot share a name; use --into"),
-    Reason("cannot update static account username", "the server's role has another user; use --into"),
+    Reason(
+        "cannot update static account username", "the role on the server has a different user; use --into"
+    ),
     Reason((_ROTATION, "failed to connect"), f"its connection cannot log in: {_STALE}"),
     # PostgreSQL's codes for an undefined object, and for a missing privilege.
-    Reason((_ROTATION, "SQLSTATE 42704"), "its user does not exist in the database; create the user again"),
-    Reason((_ROTATION, "SQLSTATE 42501"), "its connection's user may not change that password"),
+    Reason((_ROTATION, "SQLSTATE 42704"), "its user does not exist in the database; recreate the user"),
+    Reason((_ROTATION, "SQLSTATE 42501"), "the connection's user is not allowed to change that password"),
     Reason(
         _ROTATION,
-        "the database has refused a new password; check that the user exists, and the rotation_statements",
+        "the database rejected the new password; check that the user exists, and check rotation_statements",
     ),
 )
 
@@ -166,7 +171,7 @@ class Connections(_Records):
             "its password is not rotated, but the server resumes due rotations and revocations of leases"
         ]
         if record.rotation_schedule or record.rotation_period or record.rotation_policy:
-            notes.append("the schedule that rotated its password is not restored")
+            notes.append("its password rotation schedule is not restored")
         notes += (f"{name} is not restored" for name in _ENTERPRISE_FLAGS if getattr(record, name))
         return Item(name, data, note="; ".join(notes))
 
@@ -181,7 +186,7 @@ class Connections(_Records):
         """Say when nothing proves the password."""
         found = super().look(item)
         if found.presence is Presence.MISSING and not item.data["verify_connection"]:
-            return replace(found, warning="its password is not tried, as verify_connection is off")
+            return replace(found, warning="its password is not tested, because verify_connection is off")
         return found
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
@@ -225,7 +230,7 @@ class Roles(_Records):
             "rollback_statements": statements.rollback,
             "renew_statements": statements.renewal,
         }
-        note = "leases do not come back: users whose leases were revoked by force stay in the database"
+        note = "leases are not restored: users whose leases were force-revoked remain in the database"
         return Item(name, _common(record) | data, note=note)
 
 
@@ -242,7 +247,7 @@ class StaticRoles(_Records):
             return unknown_form(name)
         account = decode_record(record.static_account, _Account)
         if account.self_managed_password:
-            return Item(name, absent="it manages its own password: create it anew", left_out=True)
+            return Item(name, absent="the role manages its own password: recreate it", left_out=True)
         rotation = {
             "rotation_period": account.rotation_period // _SECOND,
             "rotation_schedule": account.rotation_schedule,
@@ -257,9 +262,9 @@ class StaticRoles(_Records):
         """The plan names the rotation."""
         found, user = super().look(item), item.data["username"]
         if found.presence is Presence.MISSING:
-            loss = f"the server rotates the password of {user} at once: its users must read the new one"
+            loss = f"the server rotates the password of {user} immediately: clients must read the new one"
             return replace(found, loss=loss)
-        return replace(found, warning=f"the server rotates the password of {user} if that is then due")
+        return replace(found, warning=f"the server rotates the password of {user} if a rotation is due")
 
 
 def _added_details(item: Item, fields: Mapping[str, Any]) -> list[str]:
@@ -288,6 +293,6 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
 DATABASE = Kind(
     _parts,
     dict.fromkeys((Connections.stored, Roles.stored, StaticRoles.stored), "")
-    | {"wal/": "a rotation was under way, so the database may have another password than the backup"},
+    | {"wal/": "a rotation was in progress, so the password in the database may differ from the backup's"},
     uses_password_policies=True,
 )

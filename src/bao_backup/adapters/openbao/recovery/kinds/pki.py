@@ -75,7 +75,7 @@ class Referring(Fields):
         live, found = self._authority.live, super().look(self._authority.translate(item))
         lost = any(each not in live.all(ISSUER) for each in item.settings["references"])
         if lost and super().look(item).presence is Presence.SAME:
-            found = Found(Presence.MISSING, found.state, "it gets the new id of its issuer")
+            found = Found(Presence.MISSING, found.state, "updated to the new id of its issuer")
         return replace(found, guarded=True)
 
     def write(self, item: Item, found: Found) -> str:
@@ -193,7 +193,9 @@ class Default(Fields):
             needs = (self._authority.path(backup, KEY, fields["default"]),) if self._of == KEY else ()
             yield Item("", fields, {"references": references}, needs=needs)
         elif self._authority.select(backup, self._of):
-            yield Item("", absent="the backup has no default; a server without one takes the first import")
+            yield Item(
+                "", absent="the backup has no default; a server without a default uses the first import"
+            )
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Only with the one that was the default."""
@@ -246,9 +248,11 @@ PKI = Kind(
     _parts,
     dict.fromkeys((*_RESTORED, *_DERIVED_RECORDS), "")
     | {
-        "certs/": "those that are not revoked stay valid, but a new engine neither lists them nor revokes "
-        "them by serial number; give it the certificate itself",
-        "acme/": "the clients of a new engine register again, with new external account bindings",
+        "certs/": (
+            "unrevoked certificates stay valid, but a new engine cannot list them or revoke them by serial "
+            "number; revoke them with the certificate itself"
+        ),
+        "acme/": "clients must register with the new engine, using new external account bindings",
     },
     {ISSUER: DEFAULT_ISSUER, KEY: "config/keys"},
 )

@@ -121,8 +121,8 @@ class Authority:
         #: The warning for a plan that brings back an issuer, a key, a revocation or a CRL.
         self.valid_again = (
             f"certificates and issuers of {engine} that were revoked after the backup are valid again, "
-            "unless the engine still has those revocations. Find them in the audit log or the last CRL, "
-            f"and revoke each again: bao write {shlex.quote(engine + 'revoke')} certificate=@FILE"
+            "unless the engine still has those revocations. Find them in the audit log or the last CRL, and "
+            f"revoke each one again: bao write {shlex.quote(engine + 'revoke')} certificate=@FILE"
         )
         self._records: dict[str, dict[str, dict[str, Any]]] = {}
         self._unknown: dict[str, list[Item]] = {}

@@ -34,10 +34,12 @@ class Issuers(Fields):
     reasons = (
         Reason(
             "Unknown value for field `leaf_not_after_behavior`",
-            "the server does not know its value of leaf_not_after_behavior",
+            "the server does not support its leaf_not_after_behavior value",
         ),
-        Reason("Unknown signature algorithm", "the server does not know its revocation_signature_algorithm"),
-        Reason("empty PublicKey", "the server does not know its type of key"),
+        Reason(
+            "Unknown signature algorithm", "the server does not support its revocation_signature_algorithm"
+        ),
+        Reason("empty PublicKey", "the server does not support its key type"),
     )
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:
@@ -91,23 +93,26 @@ class Issuers(Fields):
         item, found = self._wanted(item), self._live.find(ISSUER, item.settings["certificate"])
         self._authority.matched.add(found)
         if any(name == item.name and each != found for each, name in self._live.names(ISSUER).items()):
-            why = "the server has another CA of this name, which is never replaced: rename it, or use --into"
+            why = (
+                "the server has a different CA with this name, and a restore never replaces a CA: rename it, "
+                "or use --into"
+            )
             return Found(Presence.KEPT, note=why, displaced=not found)
         if not found:
             config = self._session.read(self._engine + DEFAULT_ISSUER) or {}
             follows = bool(config.get("default_follows_latest_issuer"))
-            warning = "it gets a new id, so URLs and policies with the old one fail"
+            warning = "it gets a new id, so URLs and policies that use the old id stop working"
             if self._live.all(ISSUER) and not config.get("default"):
-                warning += "; the server has no default issuer, and may take this one"
+                warning += "; the server has no default issuer, so this one may become the default"
             missing = Found(Presence.MISSING, {"follows": follows}, warning=warning, guarded=True)
             return replace(missing, plan_warning=self._authority.valid_again)
         fields = self._live.all(ISSUER)[found]
         if fields["revoked"] and not item.settings["revoked"]:
-            return Found(Presence.KEPT, note="the server has revoked it, and no restore undoes that")
+            return Found(Presence.KEPT, note="revoked on the server, which a restore cannot undo")
         changed = self.differing(item, fields) + ["revoked"] * (item.settings["revoked"] != fields["revoked"])
         if not changed:
             return Found(Presence.SAME)
-        note, state = f"other {', '.join(changed)} at the server", {"fields": _settings(fields)}
+        note, state = f"different {', '.join(changed)} on the server", {"fields": _settings(fields)}
         if changed == ["revoked"] or _is_bare(fields, item):
             return Found(Presence.MISSING, state, note, guarded=True)
         return Found(Presence.DIFFERENT, state, note, guarded=True, loss="the server's settings are replaced")
@@ -133,7 +138,7 @@ class Issuers(Fields):
             elif refusal := self._revoke_certificate(item) or self._import(certificate):
                 return refusal
             if not (own := live.find(ISSUER, certificate)):
-                return "the server has not stored its certificate"
+                return "the server did not store its certificate"
             item = self._wanted(item)
             chain = {_CHAIN: live.all(ISSUER)[own][_CHAIN]}  # a write without it would remove it
             refusal = super().write(replace(item, name=own, data=item.data | chain), found)
@@ -141,7 +146,7 @@ class Issuers(Fields):
                 return refusal
             refusal = self._session.post(f"{self.path(own)}/revoke", {}, secrets=())
             revoked = (self.read(own) or {}).get("revoked")
-            return refusal or ("" if revoked else "the server has not stored its revocation")
+            return refusal or ("" if revoked else "the server did not store its revocation")
 
     def _revoke_certificate(self, item: Item) -> str:
         """OCSP knows only revoked certificates, and a server refuses to revoke those of its own issuers."""
@@ -237,9 +242,11 @@ class Chains(Part):
         with self._live.changing():
             wanted, issuers = self._authority.translate(item).data, self._live.all(ISSUER)
             if not {wanted["of"], *wanted[_CHAIN]} <= issuers.keys():
-                return f"the server lacks an issuer of this chain; restore {self._engine}{ISSUER} first"
+                return (
+                    f"an issuer of this chain is missing on the server; restore {self._engine}{ISSUER} first"
+                )
             body = {name: value for name, value in _settings(issuers[wanted["of"]]).items() if value}
             path = self._engine + ISSUER + wanted["of"]
             refusal = self._session.post(path, body | {_CHAIN: wanted[_CHAIN]}, secrets=())
             stored = (self._session.read(path) or {}).get(_CHAIN) == wanted[_CHAIN]
-            return refusal or ("" if stored else "the server has stored another chain")
+            return refusal or ("" if stored else "the server stored a different chain")

@@ -26,7 +26,7 @@ class Keys(Part):
 
     blocks = False
     reasons = (
-        Reason("key name already in use", "another key has its name"),
+        Reason("key name already in use", "another key already has this name"),
         Reason("different type", "the server has the same key in a KMS or HSM"),
     )
 
@@ -49,7 +49,7 @@ class Keys(Part):
                 item = Item(own, data, settings, stage=KEY_STAGE + (each != default))
                 yield replace(item, needs=self._needs(backup, each), plan_warning=self._authority.valid_again)
             else:
-                yield Item(own, absent="a KMS or HSM has this key: connect it again", left_out=True)
+                yield Item(own, absent="this key is in a KMS or HSM: reconnect it", left_out=True)
 
     def _needs(self, backup: StoredEngine, key: str) -> tuple[str, ...]:
         """What must be there before the key signs: its issuers' usages and revocations, and their URLs.
@@ -88,9 +88,9 @@ class Keys(Part):
         if found := self._live.find(KEY, item.settings["mark"]):
             self._authority.matched.add(found)
             renamed = names[found] not in (item.name, found)
-            return Found(Presence.SAME, note=f"the server calls it {names[found]}" if renamed else "")
+            return Found(Presence.SAME, note=f"named {names[found]} on the server" if renamed else "")
         taken = item.name in names.values()
-        warning = "another key has its name, so it gets none" if taken else ""
+        warning = "another key already has this name, so it is restored without a name" if taken else ""
         named = not taken and item.name != item.settings["id"]
         return Found(Presence.MISSING, {"named": named}, warning=warning, guarded=True)
 
@@ -104,4 +104,4 @@ class Keys(Part):
             name = {"key_name": item.name} if found.state["named"] else {}
             refusal = self._session.post(f"{self._engine}keys/import", item.data | name, reasons=self.reasons)
             stored = self._live.find(KEY, item.settings["mark"])
-            return refusal or ("" if stored else "the server has not stored it")
+            return refusal or ("" if stored else "the server did not store it")

@@ -29,23 +29,24 @@ _CERT = "cert/"
 #: Servers do not revoke a certificate that expires within this time.
 _EXPIRY_MARGIN = timedelta(seconds=2)
 _INCOMPLETE = (
-    "the CRL is incomplete until the restore ends, and a second run finishes it; "
-    "its numbers start again, and restored revocations get today's date"
+    "the CRL is incomplete until the restore finishes, and a rerun completes it; CRL numbers start over, and "
+    "restored revocations get today's date"
 )
 _CRL_REASONS = (
     Reason(
         ("revocation list size", "exceeds configured maximum"),
-        "the revocations are stored, but the CRL lacks them: there are more than max_crl_entries in "
-        "config/crl allows; raise that limit, or set it to -1, and run this again",
+        "the revocations are stored, but missing from the CRL: their number exceeds max_crl_entries in "
+        "config/crl; raise that limit or set it to -1, then rerun the command",
     ),
     Reason(
         "value being too large",
-        "the revocations are stored, but the CRL lacks them: it is larger than max_entry_size of the "
-        "server's storage allows; raise that limit, and run this again",
+        "the revocations are stored, but missing from the CRL: it would exceed max_entry_size of the "
+        "server's storage; raise that limit, then rerun the command",
     ),
     Reason(
         "different internal CRL IDs",
-        "the server has two CRLs for issuers of the same key and subject; delete one issuer, and restore it",
+        "the server has two CRLs for issuers with the same key and subject; delete one issuer, then restore "
+        "it",
     ),
     Reason("error building CRLs", "the server cannot sign a CRL; its log names the issuer"),
 )
@@ -79,10 +80,15 @@ class Revocations(Part):
     verifies_writes = True
     reasons = (
         Reason(
-            "unable to verify signature", "the server lacks the issuer that has signed it; restore that first"
+            "unable to verify signature",
+            "the issuer that signed it is missing on the server; restore the issuer first",
         ),
-        Reason("same serial but unequal value", "the server has another certificate with its serial number"),
-        Reason("to its own CRL", f"it is one of the server's issuers; write to {ISSUER}NAME/revoke"),
+        Reason(
+            "same serial but unequal value", "the server has a different certificate with this serial number"
+        ),
+        Reason(
+            "to its own CRL", f"this certificate is one of the server's issuers; write to {ISSUER}NAME/revoke"
+        ),
     )
 
     def __init__(self, authority: Authority) -> None:
@@ -128,7 +134,7 @@ class Revocations(Part):
         issuer = self._authority.live.all(ISSUER).get(self._as_issuer(item))
         if (issuer or {}).get("revoked") or self._is_settled(item.data["certificate"]):
             return Found(Presence.SAME)
-        return Found(Presence.MISSING, note="it is revoked again", guarded=True)
+        return Found(Presence.MISSING, note="restores the revocation", guarded=True)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
         """One right for all but issuers."""
@@ -141,16 +147,14 @@ class Revocations(Part):
         if path := self._issuer_path(item):
             with self._authority.live.changing():
                 refusal = self._session.post(path, {}, secrets=())
-            return refusal or ("the server has not stored it" if self.look(item) == found else "")
+            return refusal or ("the server did not store it" if self.look(item) == found else "")
         return self.revoke(item.data["certificate"])
 
     def revoke(self, certificate: str) -> str:
         """Revoke a certificate in PEM, and read that back. Returns why it was refused, or ""."""
         body = {"certificate": certificate}
         refusal = self._session.post(f"{self._engine}revoke", body, secrets=(), reasons=self.reasons)
-        return refusal or (
-            "" if self._is_settled(certificate) else "the server has not stored the revocation"
-        )
+        return refusal or ("" if self._is_settled(certificate) else "the server did not store the revocation")
 
     def _is_settled(self, pem: str) -> bool:
         certificate = x509.load_pem_x509_certificate(pem.encode())
@@ -198,9 +202,9 @@ class Revocations(Part):
         if own.get("revoked") and not listing:
             return None
         if certificate.not_valid_after_utc <= datetime.now(UTC):
-            return replace(item, absent="it is revoked, and has expired")
+            return replace(item, absent="the revoked certificate has expired")
         if not own.get("revoked") and self._as_issuer(item) and self.look(item).presence is Presence.MISSING:
-            why = f"it is an issuer, and revoked only as a certificate: write to {ISSUER}NAME/revoke"
+            why = f"this issuer is revoked only as a certificate: write to {ISSUER}NAME/revoke"
             return replace(item, absent=why, left_out=True)
         live = authority.live.signers()
         if listing:
@@ -213,8 +217,8 @@ class Revocations(Part):
         if live.of(certificate):
             return item
         why = (
-            "it is revoked, but its issuer was deleted, and without that no server takes the revocation; "
-            "restore the issuer from an older backup, and run this again"
+            "the certificate is revoked, but its issuer was deleted, and a server needs the issuer to accept "
+            "the revocation; restore the issuer from an older backup, then rerun the command"
         )
         return replace(item, absent=why)
 
@@ -277,7 +281,7 @@ class Crls(Part):
     def look(self, item: Item) -> Found:
         """Missing until each issuer's CRL has its serial numbers."""
         if (self._session.read(f"{self._engine}config/crl") or {}).get("disable"):
-            return Found(Presence.SAME, note="the server's config/crl disables it")
+            return Found(Presence.SAME, note="disabled by the server's config/crl")
         gap = next(filter(None, (self._find_gap(*pair) for pair in item.data.items())), "")
         if not gap:
             return Found(Presence.SAME)
@@ -324,6 +328,7 @@ class Crls(Part):
         if not lacking:
             return ""
         return (
-            f"{path} lacks {count_in_words(len(lacking), 'revocation')}, such as {lacking[0]}; unless they "
-            "were refused, allow crl-signing for each issuer of its key and subject, and run this again"
+            f"{path} is missing {count_in_words(len(lacking), 'revocation')}, such as {lacking[0]}; unless "
+            "they were refused, allow crl-signing for every issuer with this key and subject, then rerun the "
+            "command"
         )

@@ -34,7 +34,7 @@ class KvSetting(Setting):
         """The limits rule all secrets, so they are missing only in an engine that has none."""
         found = super().look(item)
         if found.presence is Presence.MISSING and self._session.list(f"{self._engine}metadata/"):
-            note = "the server has none, and they would rule its other secrets, too"
+            note = "the server has no such settings, and they would also apply to its other secrets"
             return replace(found, presence=Presence.DIFFERENT, note=note)
         return found
 
@@ -53,7 +53,9 @@ class JwtSetting(Setting):
     """The provider of JWT and OIDC logins. The server asks it before it stores the configuration."""
 
     reasons = tuple(
-        Reason(f"error checking {what}", f"the server cannot read its {field}; try again when that answers")
+        Reason(
+            f"error checking {what}", f"the server cannot fetch its {field}; try again when that URL responds"
+        )
         for what, field in (("oidc discovery URL", "oidc_discovery_url"), ("jwks URL", "jwks_url"))
     )
 

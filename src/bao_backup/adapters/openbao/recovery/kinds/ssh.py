@@ -23,7 +23,7 @@ _ISSUERS, _PUBLIC, _PRIVATE, _REF = "config/issuer/", "public_key", "private_key
 _CA, _ISSUER, _ROLES, _DEFAULT_ISSUER = "config/ca", "issuer/", "roles/", "config/issuers"
 _DEFAULT = "default"
 _KEY_REASONS = (
-    Reason("could not parse", "the server does not know its type of key"),
+    Reason("could not parse", "the server does not support its key type"),
     Reason("keys are already configured", CONFLICT),
 )
 
@@ -103,7 +103,7 @@ class Authority(Part):
             return Found(Presence.MISSING)
         if _key(found.get(_PUBLIC)) == _key(item.data[_PUBLIC]):
             return Found(Presence.SAME)
-        why = "the server has another CA, and its roles sign with that; a key is never replaced: use --into"
+        why = "the server has a different CA, which its roles sign with; a key is never replaced: use --into"
         return Found(Presence.KEPT, note=why, displaced=True)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
@@ -141,7 +141,7 @@ class Issuers(Part):
                     else item
                 )
             elif item is not default:
-                yield Item(item.name, absent="Vault has only one CA in an engine", left_out=True)
+                yield Item(item.name, absent="Vault supports only one CA per engine", left_out=True)
             elif name is not None:
                 yield Item(item.name, absent=f"Vault has no issuers; restore it as {_CA}", left_out=True)
 
@@ -151,8 +151,8 @@ class Issuers(Part):
         own = _find_issuer(issuers, item.data[_PUBLIC])
         if any(fields.get("issuer_name") == item.name and other != own for other, fields in issuers.items()):
             why = (
-                "the server has another issuer of this name, and roles that name it sign with that; "
-                "a key is never replaced: rename it, or use --into"
+                "the server has a different issuer with this name, which roles that name it sign with; a key "
+                "is never replaced: rename it, or use --into"
             )
             return Found(Presence.KEPT, note=why, displaced=not own)
         if own:
@@ -160,13 +160,19 @@ class Issuers(Part):
             if called == item.name or not self._is_named(item):
                 return Found(Presence.SAME)
             return Found(
-                Presence.DIFFERENT, {"id": own}, f"the server calls it {called}", loss="it is renamed"
+                Presence.DIFFERENT,
+                {"id": own},
+                f"named {called} on the server",
+                loss="the server's issuer is renamed",
             )
         default, warning = item.settings[_DEFAULT], "it gets a new id"
         if not default:
-            warning += "; it becomes the default only if the engine has none by then"
+            warning += "; it becomes the default only if the engine has no default by then"
         elif self._session.read(self._engine + _CA, unset=True):
-            default, warning = False, f"{warning}; it was the default, and the server keeps another one"
+            default, warning = (
+                False,
+                f"{warning}; it was the default, but the server keeps its current default",
+            )
         return Found(Presence.MISSING, {_DEFAULT: default}, warning=warning)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
@@ -220,10 +226,10 @@ class DefaultIssuer(Part):
         if not current:
             return Found(Presence.MISSING, guarded=True)
         note = (
-            "another CA is the default, and signs for the roles that name no issuer; "
-            f"to switch back, restore {self.path('')}"
+            "a different CA is the default, and signs for roles that name no issuer; to switch back, restore "
+            f"{self.path('')}"
         )
-        loss = "hosts that trust only the server's default CA refuse new certificates"
+        loss = "hosts that trust only the server's current default CA will reject new certificates"
         return Found(Presence.DIFFERENT, {_PUBLIC: current}, note, guarded=True, loss=loss)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
@@ -240,7 +246,7 @@ class DefaultIssuer(Part):
         if current != found.state.get(_PUBLIC, []):
             return CONFLICT
         if not (own := _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])):
-            return f"the server lacks that issuer; restore {item.settings['issuer']} first"
+            return f"that issuer is missing on the server; restore {item.settings['issuer']} first"
         return self._session.post(self.path(""), {_DEFAULT: own}, secrets=())
 
     def _current(self) -> list[str]:
@@ -280,7 +286,9 @@ class Roles(Fields):
         """Send it with the server's id of its issuer."""
         resolved = self._resolved(item)
         if resolved is None:
-            return f"the server lacks its issuer; restore {self._engine}issuer/{item.data[_REF]} first"
+            return (
+                f"its issuer is missing on the server; restore {self._engine}issuer/{item.data[_REF]} first"
+            )
         return super().write(resolved, found)
 
     def _resolved(self, item: Item) -> Item | None:
@@ -317,6 +325,6 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
 _RESTORED = ("config/ca_p", "config/issuer", "config/migrationLog", "config/zeroaddress", "roles/", "salt")
 SSH = Kind(
     _parts,
-    dict.fromkeys(_RESTORED, "") | {"otp/": "unused one-time passwords; ask for new ones"},
+    dict.fromkeys(_RESTORED, "") | {"otp/": "unused one-time passwords; request new ones"},
     {_ISSUER: _DEFAULT_ISSUER},
 )

@@ -46,7 +46,7 @@ _FLAGS = (
 #: What decides how the key works, by the API's names.
 _USE = ("type", "derived", "kdf", "convergent_encryption", "soft_deleted")
 _CACHE = "cache-config"
-_ANOTHER = "the server has another key of this name"
+_ANOTHER = "the server has a different key with this name"
 #: The engine stores its own key for imports among the others.
 _WRAPPING = "import/"
 #: The text whose HMAC tells keys apart. Each version of each type has a random key for HMACs.
@@ -89,7 +89,7 @@ class Keys(Part):
         shared = theirs.keys() & ours["created"].keys()
         trimmed = False
         if key.get("type") != ours["type"]:
-            why = f"{_ANOTHER}, of the type {key.get('type')} instead of {ours['type']}"
+            why = f"{_ANOTHER}, of type {key.get('type')} instead of {ours['type']}"
         elif any(theirs[number] != ours["created"][number] for number in shared):
             why = _ANOTHER
         elif key.get("soft_deleted") and not ours["soft_deleted"]:
@@ -104,21 +104,21 @@ class Keys(Part):
             why = f"the server has trimmed the versions below {key['min_available_version']}"
         else:
             flags = [name for name in _FLAGS if key.get(name) != ours[name]]
-            notes = [f"the server keeps its other {', '.join(flags)}"] if flags else []
+            notes = [f"the server keeps its own values of {', '.join(flags)}"] if flags else []
             if same is None and theirs and not shared:  # a key of the type hmac never shows its versions
-                notes.append("the server shows none of the backup's versions, so it may be another key")
+                notes.append("the server shows none of the backup's versions, so it may be a different key")
             elif same is None:
                 notes.append(
-                    "not known to be the same key: the server returns no key material; "
-                    f"comparing it takes update on {self._engine}verify/{item.name}"
+                    "not known to be the same key: the server returns no key material, and comparing needs "
+                    f"update on {self._engine}verify/{item.name}"
                 )
             if key.get("min_decryption_version", 0) > (oldest := max(1, ours["min_decryption_version"])):
                 command = shlex.join(["bao", "write", f"{path}/config", f"min_decryption_version={oldest}"])
-                notes.append(f"it refuses data of older versions; to allow them again, run: {command}")
+                notes.append(f"the key rejects data from older versions; to allow them again, run: {command}")
                 return Found(Presence.KEPT, note="; ".join(notes))
             return Found(Presence.SAME if same else Presence.NOT_COMPARED, note="; ".join(notes))
         options = shlex.join([ours["source"], "--into", f"{path}-restored"])
-        advice = f"a key is never replaced; to get the backup's beside it, restore {options}"
+        advice = f"a key is never replaced; to get the backup's key under another name, restore {options}"
         return Found(Presence.KEPT, note=f"{why}; {advice}", displaced=not trimmed)
 
     def _verifies(self, item: Item, version: str) -> bool | None:
@@ -168,8 +168,8 @@ class Keys(Part):
     @property
     def _stale_cache(self) -> str:
         return (
-            f"OpenBao cannot sign with a restored ML-DSA key until its cache is emptied, which takes read "
-            f"and update on {self._engine}{_CACHE}: write the same size to that path again"
+            "OpenBao cannot sign with a restored ML-DSA key until its cache is cleared, which needs read and "
+            f"update on {self._engine}{_CACHE}: write the current size to that path again"
         )
 
     def _read_back(self, item: Item) -> str:
@@ -178,7 +178,7 @@ class Keys(Part):
         changed = [name for name, value in expected.items() if (key.get(name) or None) != (value or None)]
         if changed:
             return (
-                f"the server has stored it with other {', '.join(changed)}; delete it before a client uses it"
+                f"the server stored it with different {', '.join(changed)}; delete it before a client uses it"
             )
         return ""
 
@@ -201,9 +201,11 @@ class Keys(Part):
             fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, self._session.server[0]))
         blob = b'{"policy":%b,"archived_keys":%b}' % (msgspec.json.encode(fields), archive)
         settings |= _settings(key, every) | {"source": backup.mount.full_path + self.prefix + name}
-        notes = [f"up to version {key.latest_version}: data of a later rotation stays unreadable"]
-        notes += ["the server rotates it as soon as that is due"] if key.auto_rotate_period else []
-        notes += ["it is soft-deleted, as in the backup"] if key.soft_deleted else []
+        notes = [
+            f"up to version {key.latest_version}: data encrypted after a later rotation stays unreadable"
+        ]
+        notes += ["the server rotates it as soon as a rotation is due"] if key.auto_rotate_period else []
+        notes += ["soft-deleted, as in the backup"] if key.soft_deleted else []
         return Item(name, {"backup": b64encode(blob).decode()}, settings, note="; ".join(notes))
 
 
@@ -213,8 +215,8 @@ class KeysConfig(TemporaryFlag, Setting):
     flag, covered, protects = "disable_upsert", "keys/", True
     first_stage = Stage.MOUNT
     without = (
-        "an application that encrypts meanwhile can create a new key under an old name, which then keeps the "
-        "backup's key out; stop such applications first"
+        "an application that encrypts during the restore can create a new key under an old name, which "
+        "blocks the backup's key; stop such applications first"
     )
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
@@ -261,5 +263,5 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
 TRANSIT = Kind(
     _parts,
     dict.fromkeys(("policy/", "archive/", "config/keys", "config/cache"), "")
-    | {f"policy/{_WRAPPING}": "the engine makes a new wrapping key; wrap pending imports anew"},
+    | {f"policy/{_WRAPPING}": "the engine creates a new wrapping key; wrap pending imports again"},
 )
