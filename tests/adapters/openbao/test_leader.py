@@ -52,7 +52,7 @@ def test_the_active_one(position: int, tmp_path: Path) -> None:
         (reply(530), "removed from the cluster"),
         (reply(302, b"", "Location: http://127.0.0.1:1/"), "returned 302"),
         (reply(502), "returned 502"),
-        (reply(400, b"Client sent an HTTP request to an HTTPS server."), "it speaks TLS: .* https://"),
+        (reply(400, b"Client sent an HTTP request to an HTTPS server."), "the server uses TLS: .* https://"),
         (reply(400, b'{"errors":["no such host here"]}'), "returned 400, no such host here"),
         (reply(200, b"<html>welcome</html>"), "returned 200, but is not OpenBao"),
         (reply(200, b'{"sealed":false,"standby":true}'), "returned 200, but is not OpenBao"),
@@ -193,7 +193,7 @@ def test_no_password_in_an_address() -> None:
 
 def test_no_address(tmp_path: Path) -> None:
     """At least one address is needed."""
-    with pytest.raises(ConfigurationError, match="none"):
+    with pytest.raises(ConfigurationError, match="no address is configured"):
         HttpBao(settings_for(folder=tmp_path))
 
 

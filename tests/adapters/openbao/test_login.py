@@ -84,7 +84,7 @@ def test_refused(method: AuthMethod, status: int, folder: Path) -> None:
     """The error names the mount, and quotes the server."""
     with ScriptedServer({PATHS[method]: reply(status, b'{"errors":["not\\nyou"]}')}) as server:
         bao, leader = client(server, folder, method)
-        with pytest.raises(LoginError, match=f"refused: {status}, not you") as caught:
+        with pytest.raises(LoginError, match=f"returned {status}, not you") as caught:
             bao.login(leader)
     assert caught.value.exit_code == 2
     assert f"by {method}" in caught.value.doing
@@ -125,10 +125,10 @@ def test_gone(folder: Path) -> None:
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        (reply(200, b"<html>"), "the answer contains no token"),
-        (reply(200, b'{"auth":null}'), "the answer contains no token"),
-        (reply(200, b'{"auth":{"client_token":""}}'), "the answer contains no token"),
-        (given("", mfa_requirement={"mfa_request_id": "1"}), "it requires a second factor"),
+        (reply(200, b"<html>"), "the response contains no token"),
+        (reply(200, b'{"auth":null}'), "the response contains no token"),
+        (reply(200, b'{"auth":{"client_token":""}}'), "the response contains no token"),
+        (given("", mfa_requirement={"mfa_request_id": "1"}), "the login requires a second factor"),
     ],
 )
 def test_no_token(answer: Script, said: str, folder: Path) -> None:
@@ -160,9 +160,9 @@ def test_files(method: AuthMethod, name: str, folder: Path) -> None:
             bao.login(leader)
         assert caught.value.__cause__ is None
         (folder / name).write_text(" \n", encoding="utf-8")
-        with pytest.raises(LoginError, match=f"{name}: it is empty") as caught:
+        with pytest.raises(LoginError, match=f"{name}: the file is empty") as caught:
             bao.login(leader)
-        assert caught.value.hint == "create the file, readable, or correct spec.backup.auth"
+        assert caught.value.hint == "create the file and make it readable, or correct spec.backup.auth"
         (folder / name).unlink()
         if name != "secret_id":  # an AppRole may have none
             with pytest.raises(LoginError, match=f"{name}: no such file"):
@@ -176,7 +176,7 @@ def test_a_token_is_one_word(content: str, folder: Path) -> None:
     (folder / "token").write_text(content, encoding="utf-8")
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)
-        with pytest.raises(LoginError, match="more than one word") as caught:
+        with pytest.raises(LoginError, match="contains white space") as caught:
             bao.login(leader)
         assert content.split(maxsplit=1)[0] not in caught.value.message
         assert server.seen == []
@@ -188,7 +188,9 @@ def test_a_token_stands_alone(content: str, folder: Path) -> None:
     (folder / "token").write_text(content, encoding="utf-8")
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)
-        with pytest.raises(LoginError, match="it holds quotes, or a name before the token") as caught:
+        with pytest.raises(
+            LoginError, match="the value contains quotes, or a name before the token"
+        ) as caught:
             bao.login(leader)
         assert "s.quoted" not in caught.value.message
         assert "s.named" not in caught.value.message
@@ -214,7 +216,7 @@ def test_an_approle_without_a_secret_id(folder: Path) -> None:
         server.scripts[path] = reply(400, b'{"errors":["missing secret_id"]}')
         with pytest.raises(LoginError, match="missing secret_id") as caught:
             bao.login(leader)
-    assert "write it into the file secret_id" in caught.value.hint
+    assert "put it in the file secret_id" in caught.value.hint
 
 
 def test_rotation(folder: Path) -> None:
@@ -281,7 +283,7 @@ def test_a_token_that_is_not_revoked(answer: Script, folder: Path) -> None:
         bao.login(leader)
         with pytest.raises(LoginError, match="revoke the login token") as caught:
             bao.revoke(leader)
-        assert "expires by itself" in caught.value.hint
+        assert "expire on its own" in caught.value.hint
         assert "s.obtained" not in caught.value.message
         asked = len(server.seen)
         bao.revoke(leader)

@@ -194,7 +194,7 @@ def test_a_failed_run(command: Command, world: World, server: DevelopmentServer,
     answer = command("backup", "--output", output, "--result", "result.json")
     assert answer.code == 2
     assert answer.complaint.startswith(
-        f"bao-backup: TokenUnknown: cannot read the snapshot of {server.address}"
+        f"bao-backup: TokenUnknown: cannot take a snapshot of {server.address}"
     )
     assert "s.wrong" not in answer.err + answer.out
     assert json.loads((world.folder / "result.json").read_bytes())["exitCode"] == 2

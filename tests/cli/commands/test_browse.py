@@ -15,7 +15,7 @@ KEYS = ("--unseal-keys", "keys")
     [
         ([GENUINE, *KEYS, "--", "no-such-program"], "run no-such-program: command not found"),
         ([GENUINE, "--unseal-keys", "keys.txt", "bao", "status"], "unexpected extra arguments (bao status)"),
-        ([GENUINE, "--", "true"], "one of --unseal-keys, --static-key, --transit and --kms is needed"),
+        ([GENUINE, "--", "true"], "one of --unseal-keys, --static-key, --transit and --kms is required"),
         ([*KEYS, "--", "true", "--help", "-v"], "find the snapshot latest: the file does not exist"),
     ],
 )

@@ -169,7 +169,7 @@ def test_a_backup_is_resealed_once_in_either_form(world, anna, reseal):
     """Two copies of one name would have different unseal keys."""
     place(world, "glass")
     assert reseal("glass").code == 0
-    assert "resealed before" in reseal("glass", "--encrypt-to", anna.recipient).complaint
+    assert "already been resealed" in reseal("glass", "--encrypt-to", anna.recipient).complaint
 
 
 def test_a_plain_safety_backup_beside_encrypted_ones_is_told(command, world, anna):

@@ -54,7 +54,7 @@ def test_the_contents_as_json(command: Command, world: World) -> None:
 @pytest.mark.parametrize(
     ("name", "body", "code", "why"),
     [
-        ("text.snap", b"hello", 6, "it is not gzip"),
+        ("text.snap", b"hello", 6, "the data is not gzip"),
         ("empty.snap", b"", 6, "ArchiveTruncated"),
         ("half.snap", GENUINE.read_bytes()[:2000], 6, "ArchiveTruncated"),
     ],

@@ -46,13 +46,18 @@ CASES: dict[str, tuple[Changes, int, int, str]] = {
     "names of secrets": ({ENGINE + b"/a": b"1", ENGINE + b"/b": b"2"}, 0, 0, f"{ENGINE.decode()} (2)\n"),
     "a namespace without its keyring": (HALF_DELETED, 0, 0, GONE.decode()),
     "a seal-wrapped record": ({POLICY: seal_wrapped(RECORDS[POLICY])}, 0, 1, "seal"),
-    "a seal-wrapped keyring": ({KEYRING: seal_wrapped(RECORDS[KEYRING])}, 1, 1, "seal wrap is not supported"),
+    "a seal-wrapped keyring": (
+        {KEYRING: seal_wrapped(RECORDS[KEYRING])},
+        1,
+        1,
+        "seal wrap, which is not supported",
+    ),
     "an unknown keyring": ({KEYRING: b"{}"}, 1, 1, "unknown format"),
     "no stored root key": ({BLOB: None}, 1, 1, "before Vault 1.3"),
     "a wrong bit": ({POLICY: flipped(RECORDS[POLICY])}, 6, 6, "RecordsUnreadable"),
     "a cut record": ({POLICY: RECORDS[POLICY][:12]}, 6, 6, "RecordsUnreadable"),
     "an unknown term": ({POLICY: b"\0\0\0\x09" + RECORDS[POLICY][4:]}, 6, 6, "RecordsUnreadable"),
-    "a wrong bit in the keyring": ({KEYRING: flipped(RECORDS[KEYRING])}, 6, 6, "its keyring fails"),
+    "a wrong bit in the keyring": ({KEYRING: flipped(RECORDS[KEYRING])}, 6, 6, "the keyring fails"),
 }
 
 
@@ -138,7 +143,7 @@ def test_checksums_under_a_newer_static_key(command: Command, world: World, tmp_
     former = ("--static-key", write_keys(tmp_path / "old", old))
     answer = command("prove", "latest", *former)
     assert (answer.code, is_recorded(world)) == (1, False)
-    assert "sealed with the key new, which was not given" in answer.complaint
+    assert "sealed with the key new, which was not provided" in answer.complaint
     assert command("prove", "latest", "--static-key", write_keys(tmp_path / "new", new), *former).code == 0
 
 

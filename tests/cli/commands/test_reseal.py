@@ -62,7 +62,7 @@ def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path
     assert command("show", "--target", f"file://{other}", "latest", config=None).code == 5
     again = command(*arguments)
     assert (again.code, again.out) == (5, "")
-    assert "resealed before" in again.complaint
+    assert "already been resealed" in again.complaint
 
 
 def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, request) -> None:

@@ -63,7 +63,7 @@ def secrets(command: Command, world: World, tmp_path: Path) -> Secrets:
         ),
         ({VALUE: seal_wrapped(RECORDS[VALUE], encrypted=False)}, 0, "there", ""),
         ({METADATA: flipped(RECORDS[METADATA])}, 6, None, "RecordsUnreadable"),
-        ({METADATA: encrypted(METADATA, b"new")}, 0, None, "1 record of unknown form"),
+        ({METADATA: encrypted(METADATA, b"new")}, 0, None, "1 record of unknown format"),
     ],
 )
 def test_a_list(secrets: Secrets, changes: Changes, code: int, state: str | None, said: str) -> None:

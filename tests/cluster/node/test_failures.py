@@ -101,7 +101,7 @@ def test_too_little_memory(site: NodeSite) -> None:
 def test_a_deadline(site: NodeSite, silent_server: str) -> None:
     """The executor ends before Kubernetes deletes its pod, so that it can report the reason."""
     message = failed(site, "too-slow", "NoLeader", GIVEN_UP)
-    assert f"{silent_server}: no answer" in message
+    assert f"{silent_server}: no response" in message
     connection = {"addresses": site.openbao.addresses}
     site.change("too-slow", {"spec": {"connection": connection, "backup": {"activeDeadlineSeconds": 600}}})
     succeeds(site, "too-slow")

@@ -36,7 +36,7 @@ def test_rights(found: Capabilities, more: str) -> None:
     assert more in line.words
     assert bool(line.remedy) == bool(more)
     assert (
-        "could not be learned (it is hidden)"
+        "could not read the leader's Raft index (it is hidden)"
         in judge_rights(found, LeaderCheck(problem="it is hidden")).remedy
     )
 

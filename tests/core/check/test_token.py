@@ -22,7 +22,7 @@ DAY = 24 * 3600
             "each backup takes several uses",
         ),
         (LoginFacts(known=False), "the next line shows", ""),
-        (LoginFacts(), "may not read when it expires", "auth/token/lookup-self"),
+        (LoginFacts(), "not allowed to look up its own expiry", "auth/token/lookup-self"),
     ],
 )
 def test_what_is_left_of_a_token(facts: LoginFacts, words: str, remedy: str) -> None:

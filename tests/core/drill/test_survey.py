@@ -45,7 +45,7 @@ def test_what_is_left_out() -> None:
     assert (survey.left_out, survey.locked) == ([b"core/audit", b"sys/quotas/rate-limit/global"], ["locked/"])
     assert [note.partition(":")[0] for note in survey.not_checked()] == [
         "the sealed namespace tenant/",
-        "1 mount record of unknown form",
+        "1 mount record of unknown format",
         "2 audit devices",
         "1 quota",
     ]
@@ -56,7 +56,10 @@ def test_mounts_that_do_not_answer() -> None:
     entries = [mount("acme", running_sha256="00"), mount("agent_registry"), mount("aws"), mount("old")]
     survey = survey_of({"core/mounts": {"entries": entries}, "core/plugin-catalog/secret/old/v1.0.0": {}})
     refusals = dict.fromkeys(survey.mounts, "404")
-    with pytest.raises(MountsNotServedError, match=r"does not serve 1 of 4: aws/ \(aws\); not checked"):
+    with pytest.raises(
+        MountsNotServedError,
+        match="does not serve 1 of 4 mounts: aws/ \\(aws\\); external plugins, not checked",
+    ):
         survey.judge_mounts(refusals, "OpenBao")
     del refusals[survey.mounts[2]]
     assert survey.judge_mounts(refusals, "OpenBao") == [

@@ -77,7 +77,9 @@ def test_a_token_is_sent_over_plain_http_only_where_that_is_allowed() -> None:
     exposed = ServerAccess(
         connection=ConnectionSpec(addresses=("https://a:8200", "http://b:8200")), auth=auth
     )
-    with pytest.raises(ConfigurationError, match=r"use the server http://b:8200: .*read the token") as caught:
+    with pytest.raises(
+        ConfigurationError, match="use the server http://b:8200: .*expose the token"
+    ) as caught:
         _ = exposed.connection.endpoints
     assert "--allow-insecure" in caught.value.hint
     allowed = msgspec.structs.replace(exposed.connection, allow_insecure=True)

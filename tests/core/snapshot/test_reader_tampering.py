@@ -96,7 +96,7 @@ WRONG: dict[str, tuple[bytes, str]] = {
     ),
     "a line more": (
         changed(sums=sums(META_LINE, STATE_LINE, f"{OTHER_HASH}  notes")),
-        "SHA256SUMS lists 'notes'",
+        "SHA256SUMS lists an unexpected file: 'notes'",
     ),
     "an empty line": (
         changed(sums=sums(META_LINE, "", STATE_LINE)),

@@ -135,8 +135,14 @@ WRONG: dict[str, tuple[bytes, str]] = {
         with_tar(pax(b"0 size=1\n")),
         "a PAX header has a record with a wrong length",
     ),
-    "a PAX record without end": (with_tar(pax(b"9 size=1\0")), "a PAX header has a record that is no .*"),
-    "a PAX record without value": (with_tar(pax(b"8 size1\n")), "a PAX header has a record that is no .*"),
+    "a PAX record without end": (
+        with_tar(pax(b"9 size=1\0")),
+        "a PAX header has a record that is not KEYWORD=VALUE",
+    ),
+    "a PAX record without value": (
+        with_tar(pax(b"8 size1\n")),
+        "a PAX header has a record that is not KEYWORD=VALUE",
+    ),
     "an empty PAX header": (with_tar(pax()), "a PAX header is 0 bytes, not 1 to 16,384"),
     "an endless PAX header": (with_tar(pax(bytes(16_385))), "a PAX header is 16,385 bytes, not 1 to 16,384"),
     "two PAX headers": (

@@ -94,7 +94,7 @@ def test_a_server_that_lost_a_secret() -> None:
     paths = [path for path, _ in read_until(stored_backup(), b"logical0") if path.startswith(b"logical/")]
     lost = next(path for path in paths if b"/versions/" in path)
     bench = Bench(MemoryDrillServer(loses=lambda path: path == lost))
-    with pytest.raises(DrillInconclusiveError, match="1 record of secret engines and login methods missing"):
+    with pytest.raises(DrillInconclusiveError, match="lost 1 record of secret engines and auth methods"):
         bench.run()
     assert bench.drill.level is DrillLevel.LOADED
     assert bench.closed == [True]
@@ -189,7 +189,7 @@ def test_a_server_that_always_fails_says_nothing_of_the_backup(call: str) -> Non
     with pytest.raises(DrillInconclusiveError) as raised:
         bench.run(GOOD)
     assert bench.closed == [True] * (3 if call in RESTORING else 1)
-    assert ("it fails without the backup, too" in raised.value.why) == (call in RESTORING)
+    assert ("also fails without the backup" in raised.value.why) == (call in RESTORING)
     assert (raised.value.exit_code, "do not rely" in raised.value.message) == (1, False)
 
 
@@ -226,7 +226,7 @@ def test_a_failure_that_does_not_repeat_is_a_warning() -> None:
     """Only the second attempt counts for the recovery time."""
     result = Bench(failing("unseal")).run(GOOD)
     assert result.level is DrillLevel.ANSWERED
-    assert result.warnings == ("a first attempt failed, and the second did not: it answers 500",)
+    assert result.warnings == ("the first attempt failed, but the second succeeded: it answers 500",)
     assert [step.name for step in result.steps].count("load the backup") == 1
 
 
@@ -238,7 +238,7 @@ def test_only_a_pass_with_keys_takes_back_a_failed_drill() -> None:
     record_damage(source, DrillFailedError("unseal", "it answers 500"))
     loaded, unsealed = Bench(source=source), Bench(source=source)
     loaded.drill.without_keys()
-    assert "it stays recorded as damaged: DrillFailed" in loaded.drill.clear_damage()[0]
+    assert "the backup is still recorded as damaged: DrillFailed" in loaded.drill.clear_damage()[0]
     unsealed.run()
     assert (unsealed.drill.clear_damage(), recorded_damage(source)) == ([], None)
 

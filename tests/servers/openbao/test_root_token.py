@@ -66,7 +66,7 @@ def test_a_refusal_names_the_setting_of_that_product(openbao: RaftCluster) -> No
     """With their defaults, all of them want a token."""
     with pytest.raises(ConfigurationError) as caught:
         make(openbao, lambda _number, _required: bytes(32))
-    assert ("into the listener" in caught.value.hint) == openbao.program.is_openbao
+    assert ("in the listener" in caught.value.hint) == openbao.program.is_openbao
     assert ("at the top level" in caught.value.hint) != openbao.program.is_openbao
 
 
@@ -97,7 +97,7 @@ def test_an_open_attempt_is_cancelled_only_on_demand(cluster: RaftCluster) -> No
     key = decode_key_text(cluster.unseal_key)
     assert key is not None
     others = attempt(cluster, "PUT")["nonce"]
-    with pytest.raises(LoginError, match="another attempt is open there") as refused:
+    with pytest.raises(LoginError, match="another attempt is in progress") as refused:
         make(cluster, lambda _number, _required: key)
     assert "--cancel-open" in (refused.value.hint or "")
     assert attempt(cluster)["nonce"] == others
@@ -119,7 +119,7 @@ def test_an_interrupted_command_leaves_no_attempt_open(cluster: RaftCluster) -> 
     ) as process:
         os.close(theirs)
         shown = ""
-        while "Unseal key 1 of 1 (it is not shown):" not in shown:
+        while "Unseal key 1 of 1 (will be hidden):" not in shown:
             shown += os.read(ours, 65536).decode()
         for _ in range(LAST_READS):
             if not select.select([ours], [], [], 0.5)[0]:

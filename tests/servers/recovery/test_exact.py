@@ -88,7 +88,7 @@ def test_a_deleted_engine_comes_back(accident: Accident) -> None:
     accident.ask("DELETE", "sys/mounts/two")
     said = accident.restore("two/", "-r").err
     assert "if it has moved, use --into" in said
-    assert "--enable enables it again" in said
+    assert "by accident, use --enable" in said
     accident.ask("PUT", "sys/mounts/two", {"type": "kv", "options": {"version": "2"}})
     said = accident.restore("two/", "-r").err
     assert "two/config had max_versions=5 cas_required=true delete_version_after=800h0m0s" in said
@@ -117,7 +117,7 @@ def test_a_backup_of_an_engine_that_is_being_disabled(accident: Accident) -> Non
 
     wait_until("a backup in the middle", is_caught_halfway, seconds=300)
     done = accident.restore("one/", "-r")
-    assert (done.code, done.err.count("it was being removed or moved")) == (1, 2), done.err
+    assert (done.code, done.err.count("the mount was being removed or moved")) == (1, 2), done.err
     assert 0 < len(accident.ask("LIST", "one/")["data"]["keys"]) < count
 
 
@@ -142,13 +142,13 @@ def test_what_has_expired_since_the_backup_comes_back_only_by_name(accident: Acc
     accident.back_up()
     accident.lose("brief", "lasting")
     early = accident.restore("two/", "-r", "-o", "json", "--dry-run")
-    assert (early.plan["two/brief"], "its lifetime begins anew" in early.out) == ("create", True)
+    assert (early.plan["two/brief"], "its lifetime starts over" in early.out) == ("create", True)
     with time_machine.travel(datetime.now(UTC) + timedelta(days=1)):
         for options in ((), ("--overwrite",), ("--enable",)):
             done = accident.restore("two/", "-r", "-o", "json", *options)
             assert (done.code, done.plan["two/brief"]) == (0, "not alive"), done.err
-            assert "it expired at" in done.notes["two/brief"]
-            assert any("name it alone" in warning for warning in json.loads(done.out)["warnings"])
+            assert "expired at" in done.notes["two/brief"]
+            assert any("give its own path" in warning for warning in json.loads(done.out)["warnings"])
         assert (accident.secret("brief"), accident.secret("lasting")[0]) == (None, {"v": 1})
         for options in (("--enable", "--dry-run"), ()):
             assert "this version expired" in accident.restore("two/brief", "-o", "json", *options).out
@@ -199,7 +199,7 @@ def test_version_1_and_other_places(accident: Accident) -> None:
     assert "the metadata is not restored" in done.out
     assert ("one/ is KV version 1" in done.err, "not one/data/PATH" in done.err) == (True, True)
     assert accident.read("one/copy/db") == VALUE
-    consequence = "applications and policies need one/PATH, not one/data/PATH"
+    consequence = "applications and policies must use one/PATH instead of one/data/PATH"
     assert consequence in done.out
     again = accident.restore("two/app/", "-r", "--into", "one/copy/", "-o", "json")
     assert (again.plan["one/copy/db"], consequence in again.notes["one/copy/db"]) == ("unchanged", True)
@@ -319,7 +319,7 @@ def test_a_policy_keeps_its_end(accident: Accident) -> None:
     accident.back_up()
     accident.ask("DELETE", f"{POLICIES}brief")
     with time_machine.travel(datetime.now(UTC) + timedelta(days=1)):
-        assert "it expired at" in accident.restore(f"{POLICIES}brief").err
+        assert "expired at" in accident.restore(f"{POLICIES}brief").err
     assert accident.restore(POLICIES, "-r").code == 0
     assert accident.read(f"{POLICIES}brief") | {"modified": ""} == before | {"modified": ""}
 
@@ -329,17 +329,17 @@ def test_wrong_paths_are_explained(accident: Accident) -> None:
     accident.put("app/db", {"v": 1})
     accident.back_up()
     for arguments, said in (
-        ("two/app/", "it names a folder; use --recursive"),
-        ("two/app/db -r", "it is no folder"),
-        ("two/ap -r", "the backup has nothing there"),
-        ("two/app/ -r --version 1", "--version is for one secret"),
+        ("two/app/", "the path is a folder; use --recursive"),
+        ("two/app/db -r", "the path is not a folder"),
+        ("two/ap -r", "the backup has nothing at this path"),
+        ("two/app/ -r --version 1", "--version applies to one secret"),
         ("two/app/ -r --into nowhere/app", "there is no KV engine at nowhere/app/"),
         ("two/app/ -r --into cubbyhole/app", "there is no KV engine at cubbyhole/app/"),
-        ("two/app/ -r --into two/../sys", "consists of dots"),
-        ("two/app/db --into two", "it names an engine"),
+        ("two/app/ -r --into two/../sys", '".." segment'),
+        ("two/app/db --into two", "the path names an engine"),
         ("two/app/db --into sys/policies/acl/db", "there is no KV engine"),
-        ("sys/policies/acl/default --into two/default", "only be restored below sys/policies/acl/"),
-        ("sys/policy/default", "policies are below sys/policies/acl/"),
+        ("sys/policies/acl/default --into two/default", "only be restored under sys/policies/acl/"),
+        ("sys/policy/default", "policies are under sys/policies/acl/"),
     ):
         answer = accident.restore(*arguments.split())
         assert (answer.code, said in answer.err) == (1, True), answer.err

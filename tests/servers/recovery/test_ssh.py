@@ -69,7 +69,7 @@ def test_a_disabled_engine_signs_again(site):
     site.use_token(RIGHTS)
     done = site.restore("hosts/", "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
     assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
-    assert "1 record cannot come back: unused one-time passwords" in done.err
+    assert "1 record cannot be restored: unused one-time passwords" in done.err
     assert "PRIVATE" not in done.out + done.err
     assert state() == before
     assert site.status("PUT", "hosts/sign/staff", {"public_key": USER, "valid_principals": "root"}) == 400
@@ -83,7 +83,7 @@ def test_a_disabled_engine_signs_again(site):
     site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})
     newer = signer(site, "staff")
     refused = site.restore("hosts/config/ca", "--overwrite")
-    assert (refused.code, "another CA" in refused.err, signer(site, "staff")) == (1, True, newer)
+    assert (refused.code, "a different CA" in refused.err, signer(site, "staff")) == (1, True, newer)
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)
@@ -95,9 +95,9 @@ def test_an_issuer_comes_back_beside_a_newer_one(site):
     site.back_up()
     site.ask("DELETE", "hosts/issuer/main")
     new = site.ask("PUT", "hosts/issuers/import/main", body)["data"]["public_key"]
-    assert "another issuer of this name" in site.restore("hosts/issuer/main").err
+    assert "a different issuer with this name" in site.restore("hosts/issuer/main").err
     done = site.restore("hosts/issuer/main", "--into", "hosts/issuer/old")
-    assert (done.code, "the server keeps another one" in done.out) == (0, True), done.err
+    assert (done.code, "the server keeps its current default" in done.out) == (0, True), done.err
     assert [site.read(f"hosts/{path}")["public_key"] for path in ("issuer/old", "config/ca")] == [old, new]
     again = site.restore("hosts/", "-r", "-o", "json")
     assert again.plan == {
@@ -126,7 +126,7 @@ def test_a_recreated_ca_does_not_sign_unnoticed(site):
 
     for arguments in (("hosts/", "-r"), ("hosts/", "-r"), ("hosts/issuer/default",)):
         done = site.restore(*arguments)
-        assert (done.code, "another CA is the default" in done.out) == (0, True), done.err
+        assert (done.code, "a different CA is the default" in done.out) == (0, True), done.err
         assert done.out.endswith("1 changed on the server and not overwritten\n")
     assert signer(site, "staff") != old
 

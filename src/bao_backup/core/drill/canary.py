@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any, NamedTuple
@@ -23,6 +24,8 @@ class LocatedCanary(NamedTuple):
     canary: Canary
     mount: Mount
     name: str
+    #: The backup's key, or its file.
+    backup: str
 
     def check(self, data: Mapping[str, Any] | None) -> None:
         """Compare the fields that a server returned, or None. Raises CanaryError."""
@@ -30,11 +33,13 @@ class LocatedCanary(NamedTuple):
         if data is None and self.mount.version == 2 and self.name.startswith("data/"):
             hint = "use the same path as for bao kv get, without data/"
             raise CanaryError(doing, "there is no such secret", hint=hint)
+        command = shlex.join(("bao-backup", "secrets", "get", self.backup, self.canary.path))
+        hint = f"check the secret with {command}; correct the canary, or drill another backup"
         if data is None:
-            raise CanaryError(doing, "there is no such secret")
+            raise CanaryError(doing, "there is no such secret", hint=hint)
         # The digest is not shown: a short value could be guessed from it.
         if self.canary.sha256 and secret_digest(data) != self.canary.sha256:
-            raise CanaryError(doing, "the secret does not have the expected digest")
+            raise CanaryError(doing, "the secret does not have the expected digest", hint=hint)
 
 
 def parse_canary(text: str) -> Canary:

@@ -82,7 +82,7 @@ class Drill:
         with self._step("read and verify the backup"):
             prepared = prepare_copy(self._source, keys)
         survey = prepared.survey
-        located = [_locate(canary, survey) for canary in canaries]
+        located = [_locate(canary, survey, self._source.stored.key) for canary in canaries]
 
         @cache
         def copy() -> SnapshotCopy:
@@ -258,7 +258,7 @@ class Drill:
         )
 
 
-def _locate(canary: Canary, survey: Survey) -> LocatedCanary:
+def _locate(canary: Canary, survey: Survey, backup: str) -> LocatedCanary:
     """Find the engine of a canary, before a server is started. Raises SecretNotInBackupError."""
     doing, path = f"find the canary {canary.path}", canary.path.strip("/")
     namespace = max((each for each in survey.tables.namespaces if path.startswith(each)), key=len)
@@ -271,4 +271,4 @@ def _locate(canary: Canary, survey: Survey) -> LocatedCanary:
     if not mount.is_kv or not name:
         why = "the path names an engine, not a secret" if mount.is_kv else f"{mount.path} is not a KV engine"
         raise SecretNotInBackupError(doing, why)
-    return LocatedCanary(canary, mount, name)
+    return LocatedCanary(canary, mount, name, backup)

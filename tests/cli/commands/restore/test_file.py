@@ -26,16 +26,16 @@ def archive(name: str) -> bytes:
 
 FILES: dict[str, tuple[Callable[[], bytes], str, str]] = {
     "a whole one, unpacked": (lambda: gzip.decompress(GENUINE), "SnapshotPacked", "gzip -c < some.snap"),
-    "another archive": (lambda: archive("notes"), "ArchiveCorrupt", "it is not gzip"),
+    "another archive": (lambda: archive("notes"), "ArchiveCorrupt", "the data is not gzip"),
     "another archive, packed": (
         lambda: gzip.compress(archive("notes")),
         "ArchiveCorrupt",
-        "a member that does not belong to a snapshot: 'notes'",
+        "an unexpected file: 'notes'",
     ),
     "text, packed": (lambda: gzip.compress(b"text\n" * 400), "ArchiveCorrupt", "tar"),
-    "cut off": (lambda: GENUINE[:5000], "ArchiveTruncated", "it ends after 5,000 bytes"),
-    "empty": (lambda: b"", "ArchiveTruncated", "it ends after 0 bytes"),
-    "more behind it": (lambda: GENUINE + b"x", "ArchiveCorrupt", "bytes follow"),
+    "cut off": (lambda: GENUINE[:5000], "ArchiveTruncated", "the archive ends after 5,000 bytes"),
+    "empty": (lambda: b"", "ArchiveTruncated", "the archive ends after 0 bytes"),
+    "more behind it": (lambda: GENUINE + b"x", "ArchiveCorrupt", "extra data"),
 }
 
 
