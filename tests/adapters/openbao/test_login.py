@@ -87,7 +87,7 @@ def test_refused(method: AuthMethod, status: int, folder: Path) -> None:
         with pytest.raises(LoginError, match=f"returned {status}, not you") as caught:
             bao.login(leader)
     assert caught.value.exit_code == 2
-    assert f"by {method}" in caught.value.doing
+    assert f"with {method}" in caught.value.doing
     assert not any(secret in caught.value.message for secret in SECRETS)
 
 

@@ -78,7 +78,7 @@ def test_a_token_is_sent_over_plain_http_only_where_that_is_allowed() -> None:
         connection=ConnectionSpec(addresses=("https://a:8200", "http://b:8200")), auth=auth
     )
     with pytest.raises(
-        ConfigurationError, match="use the server http://b:8200: .*expose the token"
+        ConfigurationError, match=r"use the server http://b:8200: .*expose the token"
     ) as caught:
         _ = exposed.connection.endpoints
     assert "--allow-insecure" in caught.value.hint

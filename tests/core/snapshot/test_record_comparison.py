@@ -238,7 +238,7 @@ def test_a_size_is_a_difference() -> None:
                 before_witnesses=1_060,
                 before_witnesses_held=1_058,
             ),
-            "112 of the 12,346 records of the backup, and 1,058 of the 1,060 that only the previous data has",  # noqa: E501
+            "112 of the 12,346 records of the backup, and 1,058 of the 1,060 that only the previous data has",
         ),
         (
             RecordComparison(backup=1, backup_held=1, with_before=True, before_witnesses=1),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -27,6 +28,7 @@ from bao_backup.core.errors.drill import (
 )
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.core.health.finding import Code, failure
 from bao_backup.executor.tasks.drill import new_seal
 from bao_backup.flows.barrier.entries import read_until
 from bao_backup.flows.barrier.reseal import reseal
@@ -137,6 +139,18 @@ def test_a_canary_that_is_not_as_expected(canary: Canary, error: type[BaoBackupE
     assert GOOD.sha256 not in raised.value.message
     assert raised.value.exit_code == 1
     assert bench.closed == [True] * (error is CanaryError)
+
+
+def test_the_remedy_for_a_canary_names_the_backup_and_the_path() -> None:
+    """Both the error and the manager's finding have a command that works when pasted."""
+    with pytest.raises(CanaryError) as raised:
+        Bench().run(Canary(path="secret/app/none"))
+    error = raised.value
+    assert f"bao-backup secrets get {KEY} secret/app/none;" in error.hint
+    finding = failure(
+        Code.DRILL_FAILED, datetime(2026, 1, 1, tzinfo=UTC), "drill", error.reason, error.message
+    )
+    assert finding.remedy == error.hint
 
 
 def test_a_damaged_backup_reaches_no_server() -> None:

@@ -13,9 +13,15 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.continuity import AFTER_RESTORE, FORK_ADVICE, advice_on_loss
 from bao_backup.core.errors.base import one_line
-from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.errors.drill import DAMAGE, CanaryError
 from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.health.remedies import RESTORED, backup_named_in, remedy_of, remedy_of_damage
+from bao_backup.core.health.remedies import (
+    RESTORED,
+    backup_named_in,
+    remedy_of,
+    remedy_of_canary,
+    remedy_of_damage,
+)
 from bao_backup.core.values import Moment, Value
 
 _LONGEST_MESSAGE = 1000
@@ -222,6 +228,8 @@ def _usual_remedy(code: Code, reason: str, message: str, subject: str) -> str:
         return advice_on_loss(message)
     if code is Code.CLUSTER_FORKED:
         return f"{FORK_ADVICE} {backup_named_in(message)}"
+    if reason == CanaryError.reason:
+        return remedy_of_canary(message)
     return remedy_of(reason) or CODES[code].remedy
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from bao_backup.core.catalog.names import backups_named_in, is_encrypted, parse_key
@@ -75,6 +76,12 @@ def remedy_of(reason: str) -> str:
     kind = error_type_of(reason)
     of_job = REASONS[reason].hint if reason in REASONS else ""
     return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else of_job)
+
+
+def remedy_of_canary(message: str) -> str:
+    """The hint in a failed canary's message, which names the backup and the path, or else the default."""
+    hint = re.search(r"check the secret with bao-backup secrets get [^;].*", message)
+    return hint[0] if hint else drill.CanaryError.default_hint
 
 
 def remedy_of_damage(
