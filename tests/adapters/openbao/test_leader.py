@@ -77,7 +77,7 @@ def test_refused_and_unknown(tmp_path: Path) -> None:
         bao.find_leader()
     first, second = caught.value.why.split(", ")
     assert first == "https://127.0.0.1:1: connection refused"
-    assert second == "https://no-such-host.invalid:8200: its name does not resolve"
+    assert second == "https://no-such-host.invalid:8200: the host name does not resolve"
 
 
 def test_the_silent_do_not_hold_it_up(tmp_path: Path) -> None:

@@ -108,7 +108,9 @@ def test_no_ca(ours: Authority, tmp_path: Path) -> None:
     """Without a configured CA, the error says that a private CA must be named."""
     with ScriptedServer(ACTIVE, ours.server_context("private")) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path))
-        with pytest.raises(ServerUntrustedError, match=r"not issued by a CA that this machine trusts.*caFile"):
+        with pytest.raises(
+            ServerUntrustedError, match=r"not issued by a CA that this machine trusts.*caFile"
+        ):
             bao.find_leader()
 
 

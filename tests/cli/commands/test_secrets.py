@@ -56,7 +56,7 @@ def test_one_secret(secrets: Command) -> None:
     ("arguments", "why"),
     [
         (("secret/app/none",), "there is no such secret; bao-backup secrets history secret/app/none --"),
-        (("secret/app/7", "--version", "9"), "there is no version 9; kept: 1"),
+        (("secret/app/7", "--version", "9"), "there is no version 9; available: 1"),
         (("secret/app/7", "--field", "none"), "has no such field"),
         (("nowhere/app",), "nothing is mounted there; KV engines: secret/"),
         (("auth/nowhere/role/app",), "nothing is mounted there; auth methods: auth/"),

@@ -212,7 +212,7 @@ def test_namespaces(past: Past, history: History) -> None:
     """A sealed one is named. Vault has none, and says that nothing is mounted there."""
     code, out, err = history("secret/app", "--namespace", "team/sub", "-o", "json")
     if not past.is_openbao:
-        assert (code, "nothing is mounted there" in err) == (1, True)
+        assert (code, "nothing is mounted at this path" in err) == (1, True)
         return
     assert lines(past, out) == ["0 found team/sub/secret/app 2", "3 vanished team/sub/secret/app 2"]
     assert "the sealed namespace tenant/ is skipped" in history("/")[2]

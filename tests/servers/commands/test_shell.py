@@ -109,7 +109,7 @@ def test_root_token(shell: Shell, cluster: RaftCluster) -> None:
 def test_keys_and_secrets_go_to_no_unverified_server(shell: Shell, line: str) -> None:
     """BAO_SKIP_VERIFY does not count for them."""
     shell.variables |= {"VAULT_CAPATH": "", "BAO_SKIP_VERIFY": "true"}
-    assert "its certificate is refused" in shell.run(line, ServerUntrustedError.exit_code).stderr
+    assert "the server's certificate is not trusted" in shell.run(line, ServerUntrustedError.exit_code).stderr
 
 
 def test_init(shell: Shell) -> None:

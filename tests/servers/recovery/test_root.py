@@ -81,7 +81,7 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
     site.token.write_text(login["auth"]["client_token"])
 
     assert "restore /: the path is a namespace" in site.restore("/").err
-    assert "nothing is mounted there" in site.restore("", "-r", "--enable").err
+    assert "nothing is mounted at this path" in site.restore("", "-r", "--enable").err
     assert site.restore("/", "-r", "--dry-run", "-o", "json").plan["kv/"] == "left out"
     risky = site.restore(*WHOLE, *binary, "--overwrite", "--dry-run")
     assert "this restore's token has the policy sys/policies/acl/admin" in risky.err

@@ -217,7 +217,7 @@ def ask_all(
         for address in report.found:
             threading.Thread(target=_report, args=(address, ask, reports), daemon=True).start()
     for address in waiting:
-        yield HealthAnswer(address, f"no answer within {timeout:g} s")
+        yield HealthAnswer(address, f"no response within {timeout:g} s")
 
 
 def _report(address: ServerAddress, ask: _Ask, reports: _Reports) -> None:
@@ -229,6 +229,6 @@ def _look_up(address: ServerAddress, resolve: Resolve, reports: _Reports) -> Non
     try:
         found = resolve(endpoint.host, endpoint.port)
     except (OSError, UnicodeError):  # UnicodeError: not a valid DNS name
-        reports.put(HealthAnswer(address, "its name does not resolve", lasting=True))
+        reports.put(HealthAnswer(address, "the host name does not resolve", lasting=True))
         return
     reports.put(_ResolvedAddresses(address, tuple(ServerAddress(endpoint, ip) for ip in found)))

@@ -75,7 +75,7 @@ def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mo
     """
     doing, whole = f"find the engine of {path}", namespace + path.lstrip("/")
     if namespace not in collector.namespaces:
-        why = f"there is no namespace {namespace}, or its keys were not given"
+        why = f"there is no namespace {namespace}, or its keys were not provided"
         ending = f"/{namespace.casefold()}"
         near = describe_similar(
             name for name in collector.namespaces if f"/{name.casefold()}".endswith(ending)
@@ -90,7 +90,9 @@ def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mo
             what, others = "auth methods", list(collector.auth_mounts)
         hint = describe_similar(similar_mounts(mounts, path)) or None
         names = ", ".join(mount.path for mount in others if mount.namespace == inner)
-        raise SecretNotInBackupError(doing, f"nothing is mounted there; {what}: {names or 'none'}", hint=hint)
+        raise SecretNotInBackupError(
+            doing, f"nothing is mounted at this path; {what}: {names or 'none'}", hint=hint
+        )
     mount = max(found, key=lambda mount: len(mount.full_path))
     return mount, whole[len(mount.full_path) :]
 
@@ -109,7 +111,7 @@ def read_secret(
     """
     doing, gaps = f"read {mount.path}{name}", Gaps()
     if mount.version == 1 and version > 1:
-        raise SecretNotInBackupError(doing, "the engine keeps no versions", hint="leave out the version")
+        raise SecretNotInBackupError(doing, "the engine does not keep versions", hint="omit the version")
     if mount.is_policies:
         name = name.lower()  # as servers do
     metadata, state, record = _find_value(source, keyrings, mount, name, version, gaps)
@@ -169,17 +171,21 @@ def _missing(
 ) -> SecretNotInBackupError:
     if metadata is None:
         of_api = _is_api_path(mount, name)
-        other = "bao-backup secrets history finds a backup that has it; secrets list shows this one"
-        hint = f"write the path as for kv get: {mount.path}{name.partition('/')[2]}" if of_api else other
+        other = (
+            "bao-backup secrets history finds a backup that has it; secrets list shows what this backup has"
+        )
+        hint = f"use the same path as for kv get: {mount.path}{name.partition('/')[2]}" if of_api else other
         kind = "policy" if mount.is_policies else "secret"
         return SecretNotInBackupError(doing, f"there is no such {kind}", hint=hint)
     state = metadata.find(version)
     if state is None:
         kept = ", ".join(str(each.version) for each in metadata.versions)
-        why = f"there is no version {version or metadata.current}; kept: {kept}"
-        return SecretNotInBackupError(doing, why if kept else "it has metadata, but no version")
-    why = f"version {state.version} was destroyed" if state.destroyed else "its value is missing"
-    return SecretNotInBackupError(doing, why, hint="--version N reads another; an older backup may have it")
+        why = f"there is no version {version or metadata.current}; available: {kept}"
+        return SecretNotInBackupError(doing, why if kept else "the secret has metadata, but no version")
+    why = f"version {state.version} was destroyed" if state.destroyed else "the value is missing"
+    return SecretNotInBackupError(
+        doing, why, hint="use --version N to read another version, or try an older backup"
+    )
 
 
 def _find_value(
@@ -253,12 +259,14 @@ def raise_for_gaps(source: SnapshotSource, gaps: Gaps, doing: str) -> None:
     """
     raise_if_damaged(source, gaps)
     if gaps.wrapped:
-        why = "Vault Enterprise has wrapped its records with the seal, and seal wrap is not supported"
+        why = "the records use Vault Enterprise's seal wrap, which is not supported"
         raise SealUnsupportedError(doing, why, hint=SEAL_WRAP_HINT)
     if gaps.unknown:
-        hint = "check the path; a newer bao-backup may know the form, and a server can restore the backup"
+        hint = (
+            "check the path; a newer bao-backup may support the format, and a server can restore the backup"
+        )
         raise SealUnsupportedError(
-            doing, "it is in no record of a known form, and there are others", hint=hint
+            doing, "not found in the readable records, but other records have an unknown format", hint=hint
         )
 
 

@@ -53,7 +53,7 @@ class MemoryBao:
 
     def route(self, leader: Leader) -> Route:
         """Each address is one node."""
-        self._require_leader(f"find out whether {leader.address} is one node", leader)
+        self._require_leader(f"determine whether {leader.address} is a single node", leader)
         return Route(advertised=True)
 
     def lifetimes(self) -> Lifetimes:
@@ -88,18 +88,18 @@ class MemoryBao:
         doing = f"log in to {leader.address}"
         self._require_leader(doing, leader)
         if not self.cluster.accepts_login:
-            raise LoginError(doing, "refused: 400, invalid credentials")
+            raise LoginError(doing, "the server returned 400, invalid credentials")
         self._token = self.cluster.grant()
         self._end(fault)
 
     def snapshot(self, leader: Leader) -> MemorySnapshot:
         """Begin a snapshot if the token may read it."""
         fault = self._begin("snapshot", leader.address)
-        doing = f"read the snapshot of {leader.address}"
+        doing = f"take a snapshot of {leader.address}"
         self._require_login(doing)
         self._require_leader(doing, leader)
         if not self.cluster.tokens.get(self._token, False):
-            raise SnapshotDeniedError(doing, "it answers 403, permission denied")
+            raise SnapshotDeniedError(doing, "the server returned 403, permission denied")
         stream = MemorySnapshot(self.cluster, leader.address, fault, self._stall_seconds)
         self.streams.append(stream)
         if fault is None or fault.after is None:
@@ -118,14 +118,16 @@ class MemoryBao:
         if not token or token == self._configured:
             return
         if not self.cluster.leads(leader.address):
-            raise LoginError(f"revoke the login token at {leader.address}", "it is not the leader any more")
+            raise LoginError(
+                f"revoke the login token at {leader.address}", "the server is no longer the leader"
+            )
         self.cluster.tokens.pop(token, None)
         self._end(fault)
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:
         """The rights of the login at each path. None if the login may not ask."""
         fault = self._begin("capabilities", leader.address)
-        doing = f"ask {leader.address} what the login may do"
+        doing = f"read the login's permissions from {leader.address}"
         self._require_login(doing)
         self._require_leader(doing, leader)
         given = self.cluster.capabilities
@@ -139,14 +141,14 @@ class MemoryBao:
         fault = self._begin("seal", leader.address)
         self.cluster.look()
         if self.cluster.reported_state(leader.address) is NodeState.UNREACHABLE:
-            raise LeaderLostError(f"ask {leader.address} for its seal", _SAID[NodeState.UNREACHABLE])
+            raise LeaderLostError(f"read the seal status of {leader.address}", _SAID[NodeState.UNREACHABLE])
         self._end(fault)
         return self.cluster.seal
 
     def server_time(self, leader: Leader) -> datetime | None:
         """The cluster's clock, in whole seconds."""
         fault = self._begin("server_time", leader.address)
-        self._require_leader(f"ask {leader.address} for its time", leader)
+        self._require_leader(f"read the clock of {leader.address}", leader)
         self._end(fault)
         return self.cluster.now().replace(microsecond=0) if self.cluster.tells_time else None
 
@@ -161,7 +163,7 @@ class MemoryBao:
     def login_facts(self, leader: Leader) -> LoginFacts:
         """Facts about the login's token."""
         fault = self._begin("login_facts", leader.address)
-        doing = f"ask {leader.address} for the login"
+        doing = f"look up the login token at {leader.address}"
         self._require_login(doing)
         self._require_leader(doing, leader)
         self._end(fault)
@@ -174,7 +176,7 @@ class MemoryBao:
     def write_marker(self, leader: Leader, seconds: float) -> float:
         """Write a marker with this lifetime."""
         fault = self._begin("write_marker", leader.address)
-        doing = f"write a marker into the data of {leader.address}"
+        doing = f"write a marker to {leader.address}"
         self._require_login(doing)
         self._require_leader(doing, leader)
         may = self._token in self.cluster.tokens and self.cluster.capabilities is not None
@@ -190,7 +192,7 @@ class MemoryBao:
         fault = self._begin("has_marker", leader.address)
         doing = f"look for the marker at {leader.address}"
         if not self._marker:
-            raise InternalError(doing, "none was written before")
+            raise InternalError(doing, "no marker was written")
         self._require_leader(doing, leader)
         self._end(fault)
         return self._marker in self.cluster.markers
@@ -198,7 +200,7 @@ class MemoryBao:
     def members(self, leader: Leader) -> tuple[str, ...] | None:
         """One address for each node."""
         fault = self._begin("members", leader.address)
-        doing = f"ask {leader.address} for its members"
+        doing = f"list the cluster members at {leader.address}"
         self._require_login(doing)
         self._require_leader(doing, leader)
         self._end(fault)
@@ -224,7 +226,7 @@ class MemoryBao:
             path = FORCE_PATH if force else RESTORE_PATH
             if self._token not in self.cluster.tokens or not self.cluster.may(path):
                 hint = f'the policy needs: path "{path}" {{ capabilities = ["update"] }}'
-                raise RestoreDeniedError(doing, "it answers 403, permission denied", hint=hint)
+                raise RestoreDeniedError(doing, "the server returned 403, permission denied", hint=hint)
             self.cluster.submissions += 1
             sending = MemoryRestore(self.cluster, leader.address, fault, self._stall_seconds, force=force)
             self.restores.append(sending)
@@ -237,11 +239,11 @@ class MemoryBao:
     def _require_leader(self, doing: str, leader: Leader) -> None:
         state = self.cluster.reported_state(leader.address)
         if state is not NodeState.ACTIVE:
-            raise LeaderLostError(doing, f"it is not the leader: {_SAID.get(state, state)}")
+            raise LeaderLostError(doing, f"the server is not the leader: {_SAID.get(state, state)}")
 
     def _require_login(self, doing: str) -> None:
         if not self._token:
-            raise InternalError(doing, "there was no login before")
+            raise InternalError(doing, "not logged in")
 
     def _leader(self, address: str) -> Leader:
         return Leader(address=address, version=self.cluster.version, cluster_id=self.cluster.cluster_id)
