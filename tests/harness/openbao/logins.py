@@ -98,7 +98,7 @@ def allow_snapshots(cluster: RaftCluster, policy: str = "snapshot") -> str:
 
 
 def enable(cluster: RaftCluster, kind: str, mount: str) -> None:
-    """Mount an auth method, if nothing is mounted there."""
+    """Mount an auth method, if nothing is mounted at this path."""
     if f"{mount}/" not in cluster.ask("GET", "sys/auth")["data"]:
         cluster.ask("PUT", f"sys/auth/{mount}", {"type": kind})
 

@@ -209,7 +209,7 @@ def test_policies_are_compared(past: Past, capfd: pytest.CaptureFixture[str]) ->
 
 
 def test_namespaces(past: Past, history: History) -> None:
-    """A sealed one is named. Vault has none, and says that nothing is mounted there."""
+    """A sealed one is named. Vault has none, and says that nothing is mounted at this path."""
     code, out, err = history("secret/app", "--namespace", "team/sub", "-o", "json")
     if not past.is_openbao:
         assert (code, "nothing is mounted at this path" in err) == (1, True)
