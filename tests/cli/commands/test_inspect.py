@@ -21,7 +21,7 @@ def test_a_file(command: Command) -> None:
     answer = command("inspect", str(GENUINE), config=None)
     assert answer.code == 0
     told = dict(line.split("  ", 1) for line in answer.out.splitlines() if "  " in line)
-    assert told["proof"].strip() == "whole"
+    assert told["checksums"].strip() == "verified"
     assert told["seal"].strip() == "shamir, 1 of 1 shares"
     assert told["servers"].strip().endswith(" (Voter)")
 
@@ -77,8 +77,7 @@ def test_no_file(command: Command, what: str, why: str) -> None:
     answer = command("inspect", what, config=None)
     assert (answer.code, answer.out) == (1, "")
     assert (
-        f"find the snapshot {what}: {why}; give an existing file, or a key with the --config"
-        in answer.complaint
+        f"find the snapshot {what}: {why}; give an existing file, or name a stored backup" in answer.complaint
     )
 
 

@@ -49,7 +49,7 @@ def test_every_command_takes_it(command: Command, world: World, target: list[str
     target[1] += "?pathPrefix=team-a/backups"
     assert command("show", "latest", *target, config=None).out.splitlines()[0].split() == ["key", key]
     assert command("verify", "--all", *target, "--output", "json", config=None).json[0]["verdict"] == "Proven"
-    assert "proof" in command("inspect", Path(key).name, *target, config=None).out
+    assert "checksums  verified" in command("inspect", Path(key).name, *target, config=None).out
     assert command("download", key, "copy.snap", *target, config=None).code == 0
     assert (tmp_path / "copy.snap").read_bytes() == (world.target / key).read_bytes()
 

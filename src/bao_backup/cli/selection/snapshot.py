@@ -193,7 +193,7 @@ def require_store(what: str, source: ClusterSelection) -> None:
     """Raise ConfigurationError for a name that is not a file, if there is no store to look in."""
     if not has_store(source):
         why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
-        hint = "give an existing file, or a key with the --config or --target of its cluster"
+        hint = "give an existing file, or name a stored backup together with --config or --target"
         raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
 
 

@@ -20,7 +20,7 @@ from bao_backup.core.snapshot.reader import GZIP, INPUT_SIZE
 from bao_backup.core.snapshot.tar import read_octal
 from bao_backup.flows.barrier.damage import raise_if_damaged
 from bao_backup.flows.barrier.listing import list_secrets
-from bao_backup.flows.barrier.secrets import raise_for_gaps, read_records, read_secret
+from bao_backup.flows.barrier.secrets import find_similar, raise_for_gaps, read_records, read_secret
 from bao_backup.flows.catalog.reading import read_chunks, verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource
 
@@ -68,7 +68,8 @@ def read_items(
             return iter(())
         if first:
             raise SecretNotInBackupError(doing, "the path is not a folder", hint="remove --recursive")
-        hint = "to find the backups that have it, run bao-backup secrets history"
+        hint = find_similar(source, keyrings, mount, name)
+        hint = hint or "to find the backups that have it, run bao-backup secrets history"
         raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint=hint)
     if first[0] == name and not folder.endswith("/"):
         warn(f"warning: {mount.full_path}{name} itself is not in the folder; restore it without --recursive")

@@ -57,7 +57,9 @@ def inspect_command(
         if output == "json":
             (listed.print_json if listed else print_json)({"contents": contents})
             return
-        print_pairs((("size", size_in_words(contents.size)), ("sha256", contents.sha256), ("proof", "whole")))
+        print_pairs(
+            (("size", size_in_words(contents.size)), ("sha256", contents.sha256), ("checksums", "verified"))
+        )
         write_out("")
         print_contents(contents.meta, contents.inventory)
         if listed:
