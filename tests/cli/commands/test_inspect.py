@@ -68,7 +68,7 @@ def test_a_file_that_is_no_whole_snapshot(
     assert (answer.code, answer.out) == (code, "")
     assert why in answer.complaint
     assert f" {name}: " in answer.complaint
-    assert ("do not restore from it" in answer.complaint) == (name != "text.snap")
+    assert ("do not restore this file" in answer.complaint) == (name != "text.snap")
 
 
 @pytest.mark.parametrize(("what", "why"), [("nowhere", "the file does not exist"), (".", "it is a folder")])
