@@ -61,6 +61,7 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
         ),
         ("secrets get 5c7ad90e kv/a", "bao-backup secrets history kv/b", "bao-backup secrets history kv/b"),
         ("check --cluster x/y --context c", "bao-backup trigger", "bao-backup trigger x/y --context c"),
+        ("list -c a.yaml", "bao-backup unpin 5c7ad90e first", "bao-backup unpin 5c7ad90e -c a.yaml first"),
         ("verify 5c7ad90e", "bao-backup unpin first", "bao-backup unpin BACKUP first"),
         # The same command keeps the options that limit what it deletes.
         (

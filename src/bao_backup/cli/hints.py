@@ -20,7 +20,7 @@ _END_OF_CLAUSE = re.compile(rf"; |\n|{PROGRAM} ")
 #: The next word, without the punctuation of the sentence around it.
 _NEXT_WORD = re.compile(r" ((?:'[^']*'|[^\s,;()'])*(?:'[^']*'|[^\s,;()'.:]))")
 #: An argument in a hint is a placeholder, a path or a backup's name. Any other word belongs to the sentence.
-_ARGUMENT = re.compile(r"[A-Z]{3,}|latest|\S*/\S*|\S+\.snap(\.age)?")
+_ARGUMENT = re.compile(r"[A-Z]{3,}|ID|latest|(break-glass-)?[0-9a-f]{8}|\S*/\S*|\S+\.snap(\.age)?")
 
 _DOCUMENT = frozenset({"config", "secrets", "target_name"})
 _URL = frozenset({"target", "credentials"})

@@ -158,7 +158,7 @@ def test_show_of_an_unproven_one(command: Command, world: World) -> None:
     name = Path(world.add(0, proven=False)).name
     answer = command("show", name)
     assert (answer.code, answer.out) == (5, "")
-    assert {"verify", name[-13:-5], str(world.config)} <= set(answer.complaint.split())
+    assert f"bao-backup verify {name[-13:-5]} --config {world.config} verifies" in answer.complaint
 
 
 def test_a_receipt_that_is_none(command: Command, world: World) -> None:

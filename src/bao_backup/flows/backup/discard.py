@@ -17,7 +17,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.evidence import DiscardedBackup
 from bao_backup.core.catalog.holds import RELEASES, describe_mark, is_held_by, marked_backups
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import attestation_key, named_statements, receipt_key
+from bao_backup.core.catalog.names import attestation_key, named_statements, receipt_key, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -41,11 +41,11 @@ def refuse_if_held(
     """Raise ConfigurationError or ObjectLockedError if anything but its damage keeps the backup."""
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
-        hint = f"run bao-backup unpin {backup.key.rpartition('/')[2]} first"
+        hint = f"run bao-backup unpin {short_name(backup.key)} first"
         raise ConfigurationError(doing, "the backup is pinned", hint=hint)
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
-            name = marked.key.rpartition("/")[2]
+            name = short_name(marked.key)
             hint = f"the backup may contain the missing data; run bao-backup accept {name} first"
             raise ConfigurationError(
                 doing, f"the backup is on hold because {describe_mark(marked)}", hint=hint
