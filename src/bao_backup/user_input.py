@@ -76,7 +76,7 @@ def read_text(
         return decode_text(content, "strict" if strict else "replace")
     except UnicodeDecodeError as error:
         line = error.object.count(b"\n", 0, error.start) + 1
-    raise kind(doing, f"it is not UTF-8 text (line {line})", hint="save the file as UTF-8")
+    raise kind(doing, f"the file is not UTF-8 text (line {line})", hint="save the file as UTF-8")
 
 
 def unreadable(

@@ -28,7 +28,7 @@ COLOURS = {
     "vanished": _BAD,
     **dict.fromkeys(("Pending", "Validating", "Running", "Adopted", "Skipped"), _NEUTRAL),
 }
-SHORTENED = "Keys are short ids here. Add `| cat` to see them whole."
+SHORTENED = "Keys are shortened to IDs. Add `| cat` to see the full keys."
 
 
 class Layout(NamedTuple):

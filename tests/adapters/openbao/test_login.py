@@ -156,7 +156,7 @@ def test_files(method: AuthMethod, name: str, folder: Path) -> None:
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, method)
         (folder / name).write_bytes(b"\xff\xfe secret")
-        with pytest.raises(LoginError, match=f"{name}: it is not UTF-8 text") as caught:
+        with pytest.raises(LoginError, match=f"{name}: the file is not UTF-8 text") as caught:
             bao.login(leader)
         assert caught.value.__cause__ is None
         (folder / name).write_text(" \n", encoding="utf-8")

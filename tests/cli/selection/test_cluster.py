@@ -19,11 +19,11 @@ RIGHT = "apiVersion: openbao.org/v1alpha1\nkind: OpenBaoCluster\n"
     [
         (b"a: [1\nb: {", "invalid YAML: did not find expected ',' or ']' (line 2, column 2)"),
         (b"hello", "a document in the file is not a mapping of keys to values"),
-        (b"\xff\xfe\x00", "it is not UTF-8 text"),
+        (b"\xff\xfe\x00", "the file is not UTF-8 text"),
         (b"", "it contains no documents"),
         (b"kind: Secret\n---\nkind: ConfigMap\n", "its documents have the kind ConfigMap, Secret"),
         (b"kind: OpenBaoCluster\napiVersion: v1", "apiVersion: expected openbao.org/v1alpha1"),
-        (RIGHT.encode() + b"metadata: {name: prod}\nspec: {}", "spec.backup: expected it"),
+        (RIGHT.encode() + b"metadata: {name: prod}\nspec: {}", "spec.backup: expected this field"),
     ],
 )
 def test_a_file_that_describes_no_cluster(command: Command, world: World, text: bytes, why: str) -> None:
