@@ -219,7 +219,7 @@ def test_a_load_balancer_gets_no_key(run):
     run.servers.balanced = True
     result = run.end()
     assert (result.reason, run.first.received_keys) == ("InitIncomplete", [])
-    assert "name each node by itself" in result.message
+    assert "give each node's own address" in result.message
 
 
 def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
@@ -240,7 +240,7 @@ def test_an_address_without_a_server_is_left_out_with_a_warning(run):
     result = run.end(former_addresses=("https://old:8200",))
     assert (result.exit_code, result.restored_node.address) == (0, "https://node1:8200")
     for address in ("https://node0:8200", "https://old:8200"):
-        assert any(warning.startswith(f"no server answers at {address}") for warning in result.warnings)
+        assert any(warning.startswith(f"no server responds at {address}") for warning in result.warnings)
     assert "let https://node0:8200 join" in result.next_step
     assert "old:8200" not in result.next_step
 

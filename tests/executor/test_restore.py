@@ -209,7 +209,7 @@ def test_a_backup_of_another_cluster_by_its_whole_key(run: RestoreRun) -> None:
     """It is restored, with a warning that it is another one's."""
     ended = run.end(choice=BackupChoice(key=FOREIGN))
     assert ended.error is None
-    assert any("another folder" in warning for warning in ended.result.warnings)
+    assert any("another cluster's folder" in warning for warning in ended.result.warnings)
 
 
 def test_no_folder_for_the_result_is_said_before_anything(run: RestoreRun, tmp_path: Path) -> None:

@@ -147,8 +147,8 @@ def test_told_to_end_when_the_server_has_it(site: Site, where: str) -> None:
     assert result is not None
     assert (result.reason, result.exit_code) == ("RestoreUnknown", 9)
     assert "the server accepted the snapshot" in result.message
-    assert "find out whose data the server holds" in result.message
-    assert "do not restore again before" in result.message
+    assert "check which data the server has" in result.message
+    assert "do not restore again yet" in result.message
     assert (site.data, site.cluster.submissions) == ("old", 1)
     assert [result.safety_key] == site.safety_keys()
 
@@ -162,6 +162,6 @@ def test_a_run_that_is_started_twice_sends_nothing_again(site: Site) -> None:
         assert second.wait() == 9, second.said
         result = second.result
     assert result is not None
-    assert "another start of this run has backed up what was there" in result.message
+    assert "another start of this run took the safety backup" in result.message
     assert [result.safety_key] == site.safety_keys()
     assert (site.data, site.cluster.submissions) == ("old", 1)

@@ -126,10 +126,10 @@ def test_the_warnings_of_a_restore_reach_status_events_and_receivers(site: Site)
                 answer = finish(restore(site))
                 assert answer.code == 0, answer.err
                 (run,) = (run for run in site.status().run_warnings if run.work.startswith("restore of "))
-                assert run.warnings[0].startswith("it is of another cluster")
+                assert run.warnings[0].startswith("the backup is from another cluster")
                 site.until(
                     "the notification",
                     lambda count=count: [code for _, code, _ in hook.told()].count("RunWarning") == count,
                     seconds=90,
                 )
-            assert "it is of another cluster" in ask(site, "status", "--events", "20").stdout
+            assert "the backup is from another cluster" in ask(site, "status", "--events", "20").stdout

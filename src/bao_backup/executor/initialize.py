@@ -12,11 +12,10 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.restore.init_outcome import InitStage
 from bao_backup.core.restore.initialization import CompletedInit
-from bao_backup.core.restore.plan import planned
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed, initialized
+from bao_backup.core.run.result import failed, initialized, planned
 from bao_backup.executor.sources import naming_unmounted
 from bao_backup.flows.restore.initialize import InitFlow
 from bao_backup.flows.run_context import RunContext

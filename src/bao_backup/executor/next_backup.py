@@ -99,12 +99,12 @@ class NextBackup:
                 where = "a fallback target" if index else "the cluster's target"
                 unrecorded = f"the restore was not recorded in {where}: {_why(error)}"
                 if self._forecast and not index:
-                    self.warnings += (f"that finding will not name this restore as its cause; {unrecorded}",)
+                    self.warnings += (f"the finding will not name this restore as its cause; {unrecorded}",)
                 else:
                     self._context.reporter.report(unrecorded)
 
 
 def _why(error: Exception) -> str:
     if isinstance(error, TimeoutError):
-        return f"no answer within {TIMEOUT:g} s"
+        return f"no response within {TIMEOUT:g} s"
     return (error if isinstance(error, BaoBackupError) else InternalError.unforeseen("restore", error)).why

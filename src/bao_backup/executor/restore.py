@@ -18,11 +18,11 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
-from bao_backup.core.restore.plan import check_accepted, planned
+from bao_backup.core.restore.plan import check_accepted
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed, restored
+from bao_backup.core.run.result import failed, planned, restored
 from bao_backup.executor.frame import run_framed
 from bao_backup.executor.initialize import execute_init, former_servers
 from bao_backup.executor.next_backup import NextBackup
@@ -253,7 +253,7 @@ def _execute(
             raise
         known = error if isinstance(error, BaoBackupError) else _unforeseen(settings, flow, error)
         if known.hint == InterruptedRunError.default_hint and not flow.submitted:
-            known.hint = "the backup was not sent to the server; run it again"
+            known.hint = "the backup was not sent to the server; run the command again"
         result = failed(
             known,
             started=started,

@@ -147,7 +147,7 @@ def _find(settings: RestoreSettings, lookup: Lookup) -> Copies | None:
     silent = [name for name in targets.deciding if name in targets.silent]
     if silent and settings.unattended:
         error = targets.silent[silent[0]]
-        why = f"the target {silent[0]} may have a newer one, and did not answer: {error.why}"
+        why = f"the target {silent[0]} may have a newer backup, but did not respond: {error.why}"
         hint = "name a target with --target-name, or a backup with --key"
         holder = lookup.describe_holder(LATEST, silent[0], choice.before)
         raise type(error)(

@@ -100,7 +100,7 @@ def test_a_login_by_the_helper(
     assert backed_up.code == 0, backed_up.err
     restored = command("restore", "--target", target, "--latest", "--yes", config=None)
     assert restored.code == 0, restored.err
-    assert "the way back needs a token that the restored data knows: give it to bao login" in restored.out
+    assert "you need a token that is valid after the restore: get one with bao login" in restored.out
     assert not any(token in answer.out + answer.err for answer in (checked, backed_up, restored))
 
 

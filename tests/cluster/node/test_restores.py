@@ -239,7 +239,7 @@ def test_a_restore_that_ends_while_it_sends(
     stalling_way.clear()
     assert status["reason"] in ends, status
     assert told(status) == ends[status["reason"]]
-    assert ("do not restore again before" in status["message"]) == (told(status)[0] == "Unknown")
+    assert ("do not restore again yet" in status["message"]) == (told(status)[0] == "Unknown")
     assert data(site)["added"] == NEW
     assert site.submissions("cut") == sent + 1
     assert len(restore_jobs(site, how)) == 1

@@ -43,7 +43,7 @@ def test_the_option_needs_no_login(site):
         answer = restore(site, "--latest", "--init", "--yes")
     assert answer.code == 0, answer.err
     assert "initialises an empty server" in answer.err
-    assert "backed up first" not in answer.err
+    assert "safety backup" not in answer.err
     assert "standbys" not in answer.err
     (document,) = documents(site)
     assert (document["spec"]["initialize"], document["status"]["phase"]) == (True, "Completed")
@@ -57,7 +57,7 @@ def test_a_crd_that_lacks_the_field(site):
         refused = restore(site, "--latest", "--init", "--yes")
         assert (refused.code, documents(site)) == (1, [])
         assert "spec.initialize" in refused.complaint
-        assert "leave out" not in refused.complaint
+        assert "remove the options" not in refused.complaint
         site.plane.kubectl(
             "apply", "--validate=false", "-f", "-", stdin=json.dumps(initializing(site, "lost"))
         )

@@ -49,7 +49,7 @@ CHOICES: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, list[int]]] = {
     "the newest first, whatever the order": (ORDINARY, LATEST, [3, 2, 1]),
     "until a time": (ORDINARY, before(2), [2, 1]),
     "until a time between two": (ORDINARY, BackupChoice(before=NOON + timedelta(minutes=90)), [1]),
-    "no unproven one": ((*ORDINARY, backup(5, proven=False)), LATEST, [3, 2, 1]),
+    "no backup": ((*ORDINARY, backup(5, proven=False)), LATEST, [3, 2, 1]),
     "one from before an upgrade": ((*ORDINARY, backup(5, kind=PRE_UPGRADE_KIND)), LATEST, [5, 3, 2, 1]),
     "one of a class of somebody's own": ((backup(5, kind="nightly"),), LATEST, [5]),
     "none from before a restore": ((*ORDINARY, backup(5, kind=PRE_RESTORE_KIND)), LATEST, [3, 2, 1]),
@@ -65,23 +65,23 @@ def test_the_newest_good_one_is_meant(
     assert [(each.taken - NOON) // timedelta(hours=1) for each in found] == hours
 
 
-UNPROVEN = "there is only 1 unproven one (bao-backup verify can prove it)"
+UNPROVEN = "there is only 1 backup without a receipt (bao-backup verify can write it)"
 NOTHING: dict[str, tuple[tuple[StoredBackup, ...], BackupChoice, str]] = {
     "nothing at all": ((), LATEST, "there is no backup"),
     "unproven ones": (
         (backup(1, proven=False), backup(2, proven=False)),
         LATEST,
-        "there are only 2 unproven ones (bao-backup verify can prove it)",
+        "there are only 2 backups without a receipt (bao-backup verify can write it)",
     ),
     "one of before a restore": (
         (backup(1, kind=PRE_RESTORE_KIND),),
         LATEST,
-        "there is only 1 pre-restore one (which only a key can mean)",
+        "there is only 1 pre-restore one (select it by its ID or key)",
     ),
     "later ones": (
         (backup(3), backup(2), backup(1, proven=False)),
         before(1),
-        f"{UNPROVEN} and 2 later ones, the oldest of 2026-11-22 14:00:00Z",
+        f"{UNPROVEN} and 2 later ones, the oldest from 2026-11-22 14:00:00Z",
     ),
 }
 
@@ -169,11 +169,11 @@ def test_one_thing_is_wanted(changes: dict[str, object]) -> None:
 @pytest.mark.parametrize(
     ("changes", "why"),
     [
-        ({"choice": BackupChoice()}, "given is none of them"),
-        ({"choice": BackupChoice(key="a", latest=True)}, "given is key and latest"),
-        ({"choice": BackupChoice(file="/x.snap", before=NOON), "source": None}, "given is before and file"),
-        ({"choice": BackupChoice(file="/x.snap")}, "a file and a store are given"),
-        ({"source": None}, "no store is given"),
+        ({"choice": BackupChoice()}, "got none of them"),
+        ({"choice": BackupChoice(key="a", latest=True)}, "got key and latest"),
+        ({"choice": BackupChoice(file="/x.snap", before=NOON), "source": None}, "got before and file"),
+        ({"choice": BackupChoice(file="/x.snap")}, "both a file and a target were given"),
+        ({"source": None}, "no target was given"),
     ],
 )
 def test_anything_else_is_refused(changes: dict[str, object], why: str) -> None:

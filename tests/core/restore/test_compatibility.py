@@ -82,7 +82,7 @@ def test_what_is_as_expected_passes(wanted: BackupChoice) -> None:
         (BackupChoice(size=CONTENTS.size + 1), None, f"its size is {CONTENTS.size}, expected"),
         (BackupChoice(size=0), None, "expected 0"),
         (BackupChoice(cluster_id="x"), RECEIPT, f"its cluster id is {RECEIPT.cluster.id}, expected x"),
-        (BackupChoice(cluster_id="x"), None, "its cluster id is not known, expected x"),
+        (BackupChoice(cluster_id="x"), None, "its cluster id is unknown, expected x"),
         (BackupChoice(version="2.4.3"), RECEIPT, "its version is 2.4.4, expected 2.4.3"),
     ],
 )
@@ -115,8 +115,8 @@ VERSIONS: dict[str, tuple[str, str, bool, list[str]]] = {
     "Enterprise in the snapshot": ("1.21.0+ent", "1.21.0", False, ["Enterprise"]),
     "Enterprise at the target": ("1.21.0", "1.21.0+ent", False, []),
     "Enterprise with a HSM": ("1.21.1+ent.hsm", "1.21.0+ent", True, ["newer"]),
-    "of the other product": ("1.21.0", "2.4.4", False, ["another generation or product"]),
-    "to the other product": ("2.4.4", "1.21.0", True, ["newer", "another generation or product"]),
+    "of the other product": ("1.21.0", "2.4.4", False, ["another major version or product"]),
+    "to the other product": ("2.4.4", "1.21.0", True, ["newer", "another major version or product"]),
     "unknown": ("", "2.4.4", False, ["not compared: the snapshot's is unknown"]),
     "no version": ("2.4.4", "main", False, ["not compared"]),
 }
@@ -132,7 +132,7 @@ def test_versions_are_compared_as_numbers(snapshot: str, server: str, newer: boo
         if later:
             with pytest.raises(SnapshotNewerError) as caught:
                 compare_versions("it", snapshot, server, force=True)
-            assert "can never be active again" in caught.value.hint
+            assert "never becomes active again" in caught.value.hint
             return
     warnings = compare_versions("it", snapshot, server, force=True)
     assert len(warnings) == len(words)
@@ -205,7 +205,7 @@ def sealed(seal: Seal | None, *keys: str) -> Inventory:
         (sealed(STATIC, "a"), STATIC_SERVER, ("a",), ""),
         (sealed(STATIC, "a"), STATIC_SERVER, (), ""),
         (sealed(TRANSIT, "v1"), TRANSIT, ("v2",), ""),
-        (sealed(None), SHAMIR, (), "does not tell its seal"),
+        (sealed(None), SHAMIR, (), "does not name its seal"),
     ],
 )
 def test_seals_that_go_together(
@@ -230,19 +230,19 @@ def test_another_seal_needs_a_word(backup: Inventory, server: Seal, server_keys:
     """By force the server would take it, and never start again."""
     (told,) = compare_seals(backup, server, server_keys, LEADER, force=False, accepted=False)
     assert "the server will refuse it" in told
-    with pytest.raises(OtherSealError, match="its configuration must have the seal of the backup"):
+    with pytest.raises(OtherSealError, match="configure the backup's seal before the next start"):
         compare_seals(backup, server, server_keys, LEADER, force=True, accepted=False)
     (told,) = compare_seals(backup, server, server_keys, LEADER, force=True, accepted=True)
-    assert "before it starts again" in told
+    assert "before the next start" in told
 
 
 @pytest.mark.parametrize(
     ("receipt", "leader", "own", "words"),
     [
         (RECEIPT, LEADER, True, ""),
-        (RECEIPT, replace(LEADER, cluster_id="x"), True, "it is of another cluster"),
+        (RECEIPT, replace(LEADER, cluster_id="x"), True, "the backup is from another cluster"),
         (RECEIPT, replace(LEADER, cluster_id=""), True, ""),
-        (RECEIPT, LEADER, False, "another folder"),
+        (RECEIPT, LEADER, False, "another cluster's folder"),
         (None, LEADER, True, "no receipt"),
     ],
 )
@@ -415,8 +415,10 @@ def test_without_a_leader_the_next_thing_to_do_is_said(states: list[NodeState], 
 OURS = CONTENTS.inventory.key_generation
 UNTOLD_KEYS = replace(CONTENTS, inventory=replace(CONTENTS.inventory, key_generation=""))
 OTHER_SHARES = Seal(type="shamir", shares=9, threshold=7)
-KEYS_UNKNOWN = "it is unknown whether today's unseal keys open it afterwards: keep those of the backup's time"
-KEYS_OTHER = "afterwards only the unseal keys of the time of the backup open the server, and not today's"
+KEYS_UNKNOWN = "the current unseal keys may not work afterwards: keep those from the time of the backup"
+KEYS_OTHER = (
+    "afterwards only the unseal keys from the time of the backup will unseal the server, not the current ones"
+)
 
 
 @pytest.mark.parametrize("accepted", [True, False])
@@ -455,7 +457,7 @@ def test_other_keys_of_this_very_cluster_need_a_word(
             KEYS_OTHER,
         )
         return
-    with pytest.raises(OtherKeysError, match="a rekey since") as caught:
+    with pytest.raises(OtherKeysError, match="a rekey") as caught:
         compare_keys(CONTENTS, "other", receipt, leader, seal=OTHER_SHARES, accepted=False)
     assert "acceptOtherKeys: true (--accept-other-keys)" in caught.value.hint
     assert KEYS_OTHER in caught.value.why
@@ -466,4 +468,4 @@ def test_another_key_generation_may_be_a_rotated_root_key() -> None:
     """With the same shares in the same cluster, nothing shows whether the unseal keys changed."""
     (told,) = compare_keys(CONTENTS, "other", RECEIPT, LEADER, seal=CONTENTS.inventory.seal, accepted=True)
     assert "not today's" not in told
-    assert "only if nothing but the root key was rotated" in told
+    assert "only if just the root key was rotated" in told

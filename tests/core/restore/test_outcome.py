@@ -23,15 +23,15 @@ from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordCompari
 def test_what_a_person_does_next_is_said() -> None:
     """What was replaced, what must be unsealed, and which keys are valid from now on."""
     (gone,) = next_steps(WELL, other_keys=False)
-    assert "logins and leases since the time of the backup are gone" in gone
+    assert "tokens and leases issued since the backup are gone" in gone
     unseal, gone = next_steps(sample("axx"), other_keys=False)
-    assert unseal == f"unseal {B}, {C} with the unseal keys of the time of the backup"
-    assert "logins and leases" in gone
+    assert unseal == f"unseal {B}, {C} with the unseal keys from the time of the backup"
+    assert "tokens and leases" in gone
     unseal, keys, gone = next_steps(sample("asx"), other_keys=True)
     assert unseal.startswith(f"unseal {C} with")
     assert keys == (
-        "from the next start on only the unseal keys of the time of the backup open the server: keep them,"
-        " or rekey now"
+        "after the next restart, only the unseal keys from the time of the backup unseal the server: keep"
+        " them, or rekey now"
     )
     assert next_steps(WELL, other_keys=True) == (keys, gone)
 
@@ -58,16 +58,16 @@ def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
             replace(ACCEPTED, seals=True),
             RestoreSealedError,
             f"{A}: sealed, {B}: sealed, {C}: sealed",
-            "restart every server, and unseal it with the unseal keys of the time of the backup",
+            "restart every server, and unseal it with the unseal keys from the time of the backup",
         ),
         (
             replace(LOST, seals=True),
             RestoreUnknownError,
-            "the server's answer was lost",
-            "or with those from before the restore if it refuses them; then find out",
+            "the server's response was lost",
+            "or with those from before the restore if it refuses them; then check which data",
         ),
         (ACCEPTED, RestoreUnknownError, "it failed while it applied the snapshot", "its log says why"),
-        (LOST, RestoreUnknownError, "whose data it holds is not known", "its log says why; remove the cause"),
+        (LOST, RestoreUnknownError, "it is unknown which data it has", "its log says why; remove the cause"),
     ],
 )
 def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
@@ -80,7 +80,7 @@ def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
     assert f"{A}: sealed" in error.why
     assert hint in error.hint
     assert "do not restore again" in error.hint
-    assert ("the unseal keys of the time of the backup" in error.hint) == submitted.seals
+    assert ("the unseal keys from the time of the backup" in error.hint) == submitted.seals
 
 
 @pytest.mark.parametrize(("sent", "kind"), [(ACCEPTED, RestoreSealedError), (LOST, RestoreUnknownError)])
@@ -99,7 +99,7 @@ def test_a_server_that_fails_for_another_kind_of_seal_ends_the_wait() -> None:
     assert assess(replace(sent, other_seal=False), failing).stability is Stability.NOT_YET
     error = sealed_error("restore", sent, failing[0])
     assert type(error) is RestoreUnknownError
-    assert "must have the seal of the backup" in error.hint
+    assert "configure the backup's seal" in error.hint
 
 
 def test_nothing_was_restored_is_said_with_what_shows_it() -> None:
@@ -108,16 +108,14 @@ def test_nothing_was_restored_is_said_with_what_shows_it() -> None:
         origin=DataOrigin.BEFORE, basis=Basis.RECORDS, text="holds 1 of the 9 records of the backup"
     )
     error = not_applied_error("restore", ACCEPTED, sample("-as", since="2"), evidence)
-    assert (
-        error.why == f"{B} leads since then and holds 1 of the 9 records of the backup: nothing was restored"
-    )
-    assert error.hint.startswith(f"{A} received the snapshot and may hold the backup's data alone")
+    assert error.why == f"the new leader, {B}, holds 1 of the 9 records of the backup: nothing was restored"
+    assert error.hint.startswith(f"{A} received the snapshot and may be the only node with the backup's data")
     assert error.hint.endswith("restore again")
     assert error.exit_code == 4
 
 
 @pytest.mark.parametrize(
-    ("submitted", "began"), [(ACCEPTED, " accepted the snapshot"), (LOST, "'s answer was lost")]
+    ("submitted", "began"), [(ACCEPTED, " accepted the snapshot"), (LOST, "'s response was lost")]
 )
 def test_what_nobody_knows_is_said_with_what_is_missing(submitted: Submitted, began: str) -> None:
     """Each missing fact, and that the restore must not be repeated."""
@@ -132,7 +130,7 @@ def test_what_nobody_knows_is_said_with_what_is_missing(submitted: Submitted, be
     assert unknown_error("restore", submitted, "it leads", "after 600 s").why.endswith("last seen: it leads")
 
 
-ASK = "the login may not ask for its own permissions"
+ASK = "the token cannot look up its own capabilities"
 
 
 @pytest.mark.parametrize(
@@ -140,8 +138,8 @@ ASK = "the login may not ask for its own permissions"
     [
         (True, True, ""),
         (False, True, ""),
-        (True, False, "the login may not write a marker"),
-        (False, False, "the login may neither read snapshots nor write a marker"),
+        (True, False, "the token cannot write a marker"),
+        (False, False, "the token can neither read snapshots nor write a marker"),
         (None, None, ASK),
     ],
 )

@@ -14,30 +14,48 @@ from bao_backup.core.storage.objects import Stored
 
 ONE, FIVE = Seal(type="shamir", shares=1, threshold=1), Seal(type="shamir", shares=5, threshold=3)
 TRANSIT = Seal(type="transit", shares=1, threshold=1)
-TODAY, THEN = "today's unseal keys", "the unseal keys of the time of the backup"
+TODAY, THEN = "the current unseal keys", "the unseal keys from the time of the backup"
 
 
 @pytest.mark.parametrize(
     ("seals", "how", "says", "keys", "all_restart"),
     [
-        ((ONE, ONE), "plain, same keys", "today's unseal keys open it, as before", TODAY, False),
-        ((TRANSIT, TRANSIT), "plain, same keys", "today's seal opens it, as before", "", False),
-        ((ONE, ONE), "plain", "after a rekey it needs the unseal keys of that time", TODAY, False),
-        ((ONE, ONE), "plain, unknown keys", "today's unseal keys is not known", TODAY, False),
-        ((ONE, FIVE), "plain", "NOT today's: the server will refuse it", TODAY, False),
-        ((ONE, ONE), "plain, other cluster", "NOT today's: the server will refuse it", TODAY, False),
+        ((ONE, ONE), "plain, same keys", "the current keys will still unseal", TODAY, False),
+        ((TRANSIT, TRANSIT), "plain, same keys", "the current seal will still unseal", "", False),
+        ((ONE, ONE), "plain", "after a rekey the server will refuse it", TODAY, False),
+        (
+            (ONE, ONE),
+            "plain, unknown keys",
+            "unknown: the server will refuse the backup unless",
+            TODAY,
+            False,
+        ),
+        ((ONE, FIVE), "plain", "the current ones: the server will refuse it", TODAY, False),
+        ((ONE, ONE), "plain, other cluster", "the current ones: the server will refuse it", TODAY, False),
         ((TRANSIT, ONE), "plain", "needs its own seal (transit)", TODAY, False),
         ((ONE, TRANSIT), "plain", "needs its own seal (shamir", "", False),
-        ((TRANSIT, TRANSIT), "plain", "refuses the backup unless today's seal has its key", "", False),
-        ((ONE, ONE), "same keys", "today's unseal keys open it, as before", TODAY, False),
-        ((TRANSIT, TRANSIT), "same keys", "today's seal opens it, as before", "", False),
-        ((ONE, ONE), "changed keys", "whether they are today's is not known", THEN, False),
-        ((ONE, FIVE), "changed keys", "and NOT today's", THEN, False),
-        ((ONE, ONE), "other cluster", "and NOT today's", THEN, True),
-        ((TRANSIT, TRANSIT), "other cluster", "whether today's seal has that key is not known", "", False),
-        ((ONE, TRANSIT), "changed keys", "and NOT today's seal", THEN, True),
-        ((TRANSIT, ONE), "changed keys", "the backup's seal opens it (transit), and NOT today's", "", True),
-        ((None, ONE), "changed keys", "which they are is not known", THEN, False),
+        (
+            (TRANSIT, TRANSIT),
+            "plain",
+            "refuses the backup unless the current seal has the backup's key",
+            "",
+            False,
+        ),
+        ((ONE, ONE), "same keys", "the current keys will still unseal", TODAY, False),
+        ((TRANSIT, TRANSIT), "same keys", "the current seal will still unseal", "", False),
+        ((ONE, ONE), "changed keys", "they may differ from the current ones", THEN, False),
+        ((ONE, FIVE), "changed keys", "NOT the current ones", THEN, False),
+        ((ONE, ONE), "other cluster", "NOT the current ones", THEN, True),
+        ((TRANSIT, TRANSIT), "other cluster", "if the current seal lacks that key", "", False),
+        ((ONE, TRANSIT), "changed keys", "NOT the current seal", THEN, True),
+        (
+            (TRANSIT, ONE),
+            "changed keys",
+            "the backup's seal (transit), NOT the current one;",
+            "",
+            True,
+        ),
+        ((None, ONE), "changed keys", "does not say which seal it uses", THEN, False),
     ],
 )
 def test_which_keys_open_it_afterwards(seals, how, says, keys, all_restart):
@@ -57,6 +75,6 @@ def test_which_keys_open_it_afterwards(seals, how, says, keys, all_restart):
         server_keys=inventory.key_generation if "same keys" in how else "" if "unknown" in how else "other",
     )
     assert says in proposal.keys_in_words
-    assert ("as before" in proposal.keys_in_words) == ("same keys" in how)
+    assert proposal.keys_in_words.startswith("unchanged") == ("same keys" in how)
     assert not (proposal.other_keys and "plain" in how)
     assert (unseal_with(proposal), ends_sealed(proposal)) == (keys, all_restart)

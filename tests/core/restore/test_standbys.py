@@ -79,7 +79,7 @@ def test_nodes_that_match_no_member(states, forwarding, count):
         ("vault-1", "vault-1.example", "", "systemctl restart openbao"),
     ],
 )
-@pytest.mark.parametrize("keys", ["today's unseal keys", ""])
+@pytest.mark.parametrize("keys", ["the current unseal keys", ""])
 def test_the_commands(name, host, namespace, restart, keys):
     """For pods and for machines. Nobody is told to unseal a node that unseals itself."""
     node = Standby(name=name, raft_address=f"{host}:8201", voter=False)

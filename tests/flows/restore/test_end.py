@@ -46,14 +46,16 @@ def test_an_answer_that_was_lost_is_found_out() -> None:
     site = RestoreSite()
     site.run((), [BaoFault(method="restore", lost_answer=True)])
     site.check(data="old", submissions=1, safety=True)
-    assert "the server's answer was lost: finding out whether it applied the snapshot" in site.reporter.words
+    assert (
+        "the server's response was lost: finding out whether it applied the snapshot" in site.reporter.words
+    )
 
 
 def test_an_answer_that_was_lost_with_the_snapshot_stays_unknown() -> None:
     """The server still has its old data: the message says so, and nothing is sent again."""
     site = RestoreSite()
     error = unknown(site, BaoFault(method="restore", after=len(site.old)))
-    assert "the server's answer was lost, and after 60 s the outcome is still unknown" in error.why
+    assert "the server's response was lost, and after 60 s the outcome is still unknown" in error.why
     assert "still has the marker that was written just before the snapshot was sent" in error.why
     site.check(data="new", submissions=1, safety=True)
 
@@ -99,7 +101,7 @@ def test_accepted_is_not_applied() -> None:
     with pytest.raises(RestoreNotAppliedError) as caught:
         site.run(bao=Dying(site.cluster))
     assert (caught.value.exit_code, caught.value.reason) == (4, "RestoreNotApplied")
-    assert f"{NODES[1]} leads since then and still has the marker" in caught.value.why
+    assert f"the new leader, {NODES[1]}, still has the marker" in caught.value.why
     assert "nothing was restored" in caught.value.why
     assert "its log says why it stopped leading; then restore again" in caught.value.hint
     assert site.clock.monotonic() < 1010
@@ -203,7 +205,7 @@ def test_a_configured_token_of_after_the_backup_leaves_a_doubt() -> None:
     (doubt,) = restored.warnings
     assert "the server has other data than before, but its records were not compared" in doubt
     assert doubt.endswith(
-        "no login that may read them works there; bao-backup restore --find-out compares again"
+        "no login with permission to read them works; bao-backup restore --find-out compares again"
     )
     assert (site.data(), site.cluster.submissions) == ("old", 1)
 
@@ -219,7 +221,7 @@ def test_a_standby_that_is_sealed_afterwards_is_to_be_unsealed() -> None:
             return super().nodes()
 
     restored = site.run(bao=Sealing(site.cluster))
-    assert restored.next_steps[0] == f"unseal {NODES[2]} with the unseal keys of the time of the backup"
+    assert restored.next_steps[0] == f"unseal {NODES[2]} with the unseal keys from the time of the backup"
 
 
 @pytest.mark.parametrize("applied", [True, False])
@@ -241,9 +243,9 @@ def test_the_node_that_was_sent_it_is_sealed_while_another_leads(applied: bool) 
     if applied:
         restored = site.run(bao=Sealing(site.cluster))
         assert restored.leader.address == NODES[1]
-        assert restored.next_steps[0].startswith(f"unseal {NODES[0]} with the unseal keys of the time")
+        assert restored.next_steps[0].startswith(f"unseal {NODES[0]} with the unseal keys from the time")
     else:
-        with pytest.raises(RestoreNotAppliedError, match=f"{NODES[1]} leads since then"):
+        with pytest.raises(RestoreNotAppliedError, match=f"the new leader, {NODES[1]},"):
             site.run(bao=Sealing(site.cluster))
     site.check(data="old" if applied else "new", submissions=1, safety=True)
 
@@ -264,10 +266,10 @@ def test_sealed_with_the_same_keys_is_a_failure_of_the_server(force: bool, appli
                 site.cluster.set_all(NodeState.SEALED)
             return super().nodes()
 
-    with pytest.raises(RestoreUnknownError, match="whose data it holds is not known") as caught:
+    with pytest.raises(RestoreUnknownError, match="it is unknown which data it has") as caught:
         site.run(bao=Sealing(site.cluster), force=force)
     assert caught.value.hint.startswith("its log says why; remove the cause, start it again, unseal it")
-    assert "unseal keys of the time of the backup" not in caught.value.message
+    assert "unseal keys from the time of the backup" not in caught.value.message
     assert (site.data(), site.cluster.submissions) == ("old" if applied else "new", 1)
 
 
@@ -275,7 +277,7 @@ def test_sealed_by_force_with_an_answer_that_was_lost() -> None:
     """Either set of keys may be the right one."""
     site = RestoreSite()
     site.of_other_keys()
-    with pytest.raises(RestoreUnknownError, match="the server's answer was lost") as caught:
+    with pytest.raises(RestoreUnknownError, match="the server's response was lost") as caught:
         site.run((), [BaoFault(method="restore", lost_answer=True)], force=True, accept_other_keys=True)
     assert "or with those from before the restore if it refuses them" in caught.value.hint
     site.check(data="old", submissions=1, safety=True)
@@ -415,7 +417,7 @@ def test_a_run_that_must_end_while_it_compares_leaves_it_unknown() -> None:
     """An incomplete comparison proves nothing."""
     site = RestoreSite()
     site.reporter.at_words = ("comparing the records", lambda: site.stop.cancel("ended by SIGTERM"))
-    with pytest.raises(RestoreUnknownError, match="since this run was ended"):
+    with pytest.raises(RestoreUnknownError, match="when this run was interrupted"):
         site.run()
     site.check(data="old", submissions=1, safety=True)
 

@@ -148,9 +148,9 @@ def test_recorded_damage_is_a_warning() -> None:
         open_source(site.store, site.store.head(EARLIER), context), ArchiveForgedError("open", "no")
     )
     (warning,) = site.run().warnings
-    assert re.fullmatch(r"it is recorded as damaged since .*: ArchiveForged", warning)
+    assert re.fullmatch(r"the backup has been marked as damaged since .*: ArchiveForged", warning)
     (warning,) = RestoreSite().run([Fault("get", StorageDeniedError("try", "no"), call=3)]).warnings
-    assert warning == "it is unknown whether it was recorded as damaged: no"
+    assert warning == "cannot check whether the backup is marked as damaged: no"
     assert RestoreSite().run([Fault("list", StorageUnavailableError("try", "no"))]).warnings == (warning,)
     assert RestoreSite().run([Fault("list", StorageDeniedError("try", "no"))]).warnings == ()
 

@@ -44,7 +44,7 @@ from bao_backup.testing.server import MemoryBao, NodeState
 from bao_backup.testing.server.cluster import MARKER_PATH
 
 #: What a proposal says last of the old data.
-REST = "Raft index 1, version 2.4.4, proven"
+REST = "Raft index 1, version 2.4.4, verified"
 SNAPSHOT, FORCE = "sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"
 
 
@@ -55,7 +55,7 @@ def test_the_old_data_comes_back_and_the_way_back_is_there() -> None:
     assert (restored.key, restored.size, restored.raft_index) == (EARLIER, len(site.old), 1)
     assert restored.leader.address == NODES[0]
     assert restored.warnings == ()
-    assert restored.next_steps[0].startswith("logins and leases since the time of the backup are gone")
+    assert restored.next_steps[0].startswith("tokens and leases issued since the backup are gone")
     site.check(data="old", submissions=1, safety=True)
     assert restored.safety_key.startswith(f"{PREFIX}/pre-restore-2026-11-22T02-00-07Z-")
     assert read_receipt(site.store, restored.safety_key).trigger is Trigger.PRE_RESTORE
@@ -80,7 +80,7 @@ def test_a_proposal_touches_nothing() -> None:
             f"overwrites: default/prod, all of its data: {NODES[0]} leads 3 nodes, version 2.4.4",
             f"with:       memory://bucket/{EARLIER}, taken 2026-11-22 02:00:07Z, {size}, {REST}",
             "before:     it is backed up first, to memory://bucket/default/prod",
-            "keys:       afterwards today's unseal keys open it, as before",
+            "keys:       unchanged: the current keys will still unseal the server",
             "sent to:    sys/storage/raft/snapshot",
         )
     site.check(data="new", submissions=0, safety=False)
@@ -113,7 +113,7 @@ def test_before_takes_the_slot_and_when_it_was_really_taken() -> None:
     site.backup(late, after=7200)
     assert site.run(choice=BackupChoice(before=hours(3))).key == EARLIER
     site.check(data="old", submissions=1, safety=True)
-    with pytest.raises(ObjectNotFoundError, match="taken after this time"):
+    with pytest.raises(ObjectNotFoundError, match="were all taken after it"):
         RestoreSite().run(choice=BackupChoice(before=hours(2)))
 
 
@@ -149,7 +149,7 @@ def test_a_damaged_receipt_is_passed_over_and_told(wanted: BackupChoice, receipt
     ("missing", "why"),
     [
         (receipt_key(NEWER), "it has no receipt (bao-backup verify writes one)"),
-        (NEWER, "the backup is missing"),
+        (NEWER, "the backup is missing, and only its receipt is left"),
     ],
 )
 def test_a_newer_backup_that_is_not_whole_is_told(missing: str, why: str) -> None:
@@ -192,12 +192,12 @@ def test_a_named_backup_with_a_damaged_receipt_is_proven_by_itself(receipt: byte
     """An expected cluster, which only a receipt shows, is then refused."""
     site = RestoreSite()
     damage(site, EARLIER, receipt)
-    with pytest.raises(BackupUnexpectedError, match="is not known"):
+    with pytest.raises(BackupUnexpectedError, match="is unknown"):
         site.run(choice=BackupChoice(key=EARLIER, cluster_id="memory"))
     restored = site.run(choice=BackupChoice(key=EARLIER))
-    assert restored.warnings[0].startswith("its receipt is damaged, and ignored: ")
+    assert restored.warnings[0].startswith("the backup's receipt is damaged, and was ignored: ")
     assert why in restored.warnings[0]
-    assert "only its own checksums prove it" in restored.warnings[1]
+    assert "only its own checksums were verified" in restored.warnings[1]
     site.check(data="old", submissions=1, safety=True)
 
 
@@ -215,7 +215,7 @@ def test_a_backup_of_another_cluster_needs_its_key() -> None:
     """Then the message names its cluster."""
     site = RestoreSite()
     restored = site.run(choice=BackupChoice(key=FOREIGN))
-    assert restored.warnings == ("it is of another folder than the cluster's own (other/team)",)
+    assert restored.warnings == ("the backup is from another cluster's folder (other/team)",)
     site.check(data="old", submissions=1, safety=True)
 
 
@@ -225,7 +225,7 @@ def test_the_newest_backup_in_a_shared_folder_may_be_of_another_cluster() -> Non
     site.cluster.cluster_id = "staging"
     site.backup(NEWER)
     site.cluster.cluster_id = "memory"
-    with pytest.raises(BackupUnexpectedError, match=f"own cluster memory has {EARLIER}"):
+    with pytest.raises(BackupUnexpectedError, match=f"{EARLIER} is from this server's cluster memory"):
         site.run(choice=BackupChoice(latest=True))
     site.check(data="new", submissions=0, safety=False)
     assert site.run(choice=BackupChoice(latest=True, cluster_id="staging")).key == NEWER
@@ -304,7 +304,7 @@ def test_a_login_that_may_not_ask_is_told_and_tried() -> None:
     """Only the server's answer shows whether it may restore."""
     site = RestoreSite()
     site.cluster.capabilities = None
-    assert "may not ask for its permissions" in site.run().warnings[0]
+    assert "cannot look up its own capabilities" in site.run().warnings[0]
     site.check(data="old", submissions=1, safety=True)
 
 
@@ -312,12 +312,12 @@ def test_without_the_right_to_a_safety_backup_there_is_no_restore() -> None:
     """Unless the safety backup is switched off."""
     site = RestoreSite()
     site.cluster.capabilities = {SNAPSHOT: frozenset({"update"}), MARKER_PATH: frozenset({"update"})}
-    with pytest.raises(SafetyBackupError, match="may not read") as caught:
+    with pytest.raises(SafetyBackupError, match="lacks permission to read") as caught:
         site.run()
     assert "--no-safety-backup" in caught.value.hint
     site.check(data="new", submissions=0, safety=False)
     restored = site.run(safety=None)
-    assert restored.warnings == ("the old data is not backed up first: there is no way back",)
+    assert restored.warnings == ("there is no safety backup, so this restore cannot be undone",)
     site.check(data="old", submissions=1, safety=False)
 
 
@@ -331,14 +331,16 @@ def test_a_newer_snapshot_needs_force(version: str, taken: bool) -> None:
     key = f"{PREFIX}/2026-11-22T01-10-00Z-00000003.snap"
     site.backup(key)
     site.cluster.archive = lambda: pieces(site.new)
-    with pytest.raises(SnapshotNewerError, match=r"and the server has the lower version 2\.9\.2"):
+    with pytest.raises(SnapshotNewerError, match=r"and the server runs the older version 2\.9\.2"):
         site.run(choice=BackupChoice(key=key))
     if taken:
         restored = site.run(choice=BackupChoice(key=key), force=True)
-        assert restored.warnings == (f"the snapshot is of version {version}, newer than the server's 2.9.2",)
+        assert restored.warnings == (
+            f"the snapshot is from version {version}, newer than the server's 2.9.2",
+        )
         assert site.data() == "old"
         return
-    with pytest.raises(SnapshotNewerError, match="the lower version"):
+    with pytest.raises(SnapshotNewerError, match="the older version"):
         site.run(choice=BackupChoice(key=key), force=True)
     assert site.cluster.submissions == 0
 
@@ -396,10 +398,12 @@ def test_other_keys_are_refused_by_the_server_and_taken_with_force() -> None:
     with pytest.raises(RestoreSealedError) as sealed:
         site.run(force=True, accept_other_keys=True)
     assert (sealed.value.exit_code, sealed.value.reason) == (4, "RestoreSealed")
-    assert "unseal keys of the time of the backup" in sealed.value.hint
+    assert "unseal keys from the time of the backup" in sealed.value.hint
     assert site.last is not None
     (keys,) = site.last.warnings
-    assert keys.startswith("afterwards only the unseal keys of the time of the backup open the server")
+    assert keys.startswith(
+        "afterwards only the unseal keys from the time of the backup will unseal the server"
+    )
     site.check(data="old", submissions=1, safety=True)
 
 
@@ -407,20 +411,20 @@ def test_a_backup_of_before_a_rekey_needs_a_word_of_its_own() -> None:
     """The server would seem to work until its next start: nothing is sent, and the error explains it."""
     site = RestoreSite()
     site.of_other_keys(seals=False)
-    with pytest.raises(OtherKeysError, match="only the unseal keys of the time of the backup") as caught:
+    with pytest.raises(OtherKeysError, match="only the unseal keys from the time of the backup") as caught:
         site.run(force=True)
     assert "--accept-other-keys" in caught.value.hint
     site.check(data="new", submissions=0, safety=False)
     with site.flow(force=True, accept_other_keys=True) as flow:
         proposal = flow.prove()
         assert proposal.other_keys
-        keys = "afterwards the unseal keys from the time of the backup open it; whether they are today's"
-        keys += " is not known"  # a rotation of the root key looks the same
+        keys = "the server will need the unseal keys from the time of the backup;"
+        keys += " they may differ from the current ones"  # a rotation of the root key looks the same
         assert f"keys:       {keys}" in proposal.lines()
         restored = flow.carry_out(proposal)
     assert restored.next_steps[0] == (
-        "from the next start on only the unseal keys of the time of the backup open the server: keep them, or"
-        " rekey now"
+        "after the next restart, only the unseal keys from the time of the backup unseal the server: keep"
+        " them, or rekey now"
     )
     site.check(data="old", submissions=1, safety=True)
 
@@ -449,7 +453,7 @@ def test_a_living_cluster_of_more_nodes_than_are_given_is_told() -> None:
     site.cluster.allows_lookup = False
     with site.flow(bao=OneOfThree(site.cluster)) as flow:
         lines = flow.prove().lines()
-        assert f"{NODES[0]} leads 1 node given, how many the cluster has is not known, version" in lines[0]
+        assert f"{NODES[0]} leads 1 node given, cluster size unknown, version" in lines[0]
 
 
 def test_a_configured_token_stays_and_is_enough() -> None:
@@ -471,7 +475,7 @@ def test_a_configured_token_stays_and_is_enough() -> None:
 def test_only_an_active_server_takes_a_snapshot() -> None:
     """The error says what to do first."""
     for state, hint in (
-        (NodeState.SEALED, "unseal the cluster first"),
+        (NodeState.SEALED, "bao operator unseal"),
         (NodeState.NOT_INITIALISED, "--init"),
     ):
         site = RestoreSite()
@@ -479,8 +483,8 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
         with pytest.raises(LeaderError) as caught:
             site.run(bao=site.slow())
         assert hint in caught.value.hint
-        # Nobody should wait five minutes to learn of --init.
-        assert (caught.value.hint in site.reporter.words) == (state is NodeState.NOT_INITIALISED)
+        # Nobody should wait five minutes to learn what to do.
+        assert caught.value.hint in site.reporter.words
         site.check(data="new", submissions=0, safety=False)
 
 
@@ -489,7 +493,7 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
     [
         (NodeState.NOT_INITIALISED, True, "with --init"),
         (NodeState.UNREACHABLE, True, "still have their data, start those instead"),
-        (NodeState.SEALED, False, "unseal the cluster first"),
+        (NodeState.SEALED, False, "bao operator unseal"),
     ],
 )
 def test_new_servers_are_not_waited_for(others, gives_up, advice) -> None:
@@ -573,9 +577,9 @@ def test_without_a_receipt_a_backup_proves_itself_alone() -> None:
     """Only by its key; a warning says so, and an expected cluster cannot be checked."""
     site = RestoreSite()
     site.store.delete(receipt_key(EARLIER))
-    with pytest.raises(ObjectNotFoundError, match="unproven"):
+    with pytest.raises(ObjectNotFoundError, match="without a receipt"):
         site.run(choice=BackupChoice(latest=True))
-    with pytest.raises(BackupUnexpectedError, match="its cluster id is not known"):
+    with pytest.raises(BackupUnexpectedError, match="its cluster id is unknown"):
         site.run(choice=BackupChoice(key=EARLIER, cluster_id="memory"))
     restored = site.run()
     assert "no receipt" in restored.warnings[0]

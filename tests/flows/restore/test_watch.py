@@ -118,4 +118,4 @@ def test_no_evidence_at_all_leaves_the_outcome_unknown() -> None:
     with pytest.raises(RestoreUnknownError) as caught:
         site.run(bao=site.slow())
     assert "its records could not be compared: cannot log in to" in caught.value.why
-    assert "no marker was written: the login may not update sys/wrapping/wrap" in caught.value.why
+    assert "no marker was written: the token lacks permission to update sys/wrapping/wrap" in caught.value.why

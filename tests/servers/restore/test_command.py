@@ -169,7 +169,7 @@ def test_into_a_fresh_cluster_without_any_document(
         forced = site.begin("restore", *options, "--force").wait(90)
         assert forced.code == 4, forced.err
         assert "RestoreSealed" in forced.err
-        assert "unseal keys of the time of the backup" in forced.err
+        assert "unseal keys from the time of the backup" in forced.err
         assert "To undo this restore, run: bao-backup restore --key default/prod/pre-restore-" in forced.err
         fresh.unseal_key, fresh.root_token = openbao.unseal_key, openbao.root_token
         fresh.unseal(fresh.nodes[0])

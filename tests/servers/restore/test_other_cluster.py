@@ -108,7 +108,7 @@ def test_with_unseal_keys_every_node_restarts(tmp_path: Path, server: ServerProg
     with three as cluster, console_of(cluster) as console:
         done = console.terminal.paste(f"bao-backup restore {target} --latest --yes --force", seconds=240)
         assert "must be gone, or out of reach" in done.printed.partition("backing up the old data")[0]
-        assert "next: restart every server, and unseal it with the unseal keys of the time" in done.printed
+        assert "next: restart every server, and unseal it with the unseal keys from the time" in done.printed
         take_over(cluster, console, lost)
         for node in cluster.nodes:
             cluster.kill(node)

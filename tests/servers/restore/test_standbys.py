@@ -85,7 +85,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
     safety = re.search(r"pre-restore-\S+\.snap", printed)[0]
     former = f"bao-backup restore --find-out {target} --latest --former {safety}"
     if openbao:
-        assert "need a restart, and must then be unsealed with today's unseal keys" in asked
+        assert "need a restart, and must then be unsealed with the current unseal keys" in asked
         first = printed.splitlines()[0]
         assert first.startswith("next: restart the standbys")
         assert [node for node in cluster.nodes if f"{node.name} ({node.url})" in first] == standbys

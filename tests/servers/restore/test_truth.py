@@ -57,7 +57,7 @@ def test_restored(desk_of: Callable[[str, int], Desk], name: str, count: int, lo
     assert desk.data() == "old"
     assert "records of the backup; the server itself changed the other" in restored.evidence
     assert desk.cluster.read_secret("since") is None
-    unable = ("may not ask", "was not revoked") if login == "no default policy" else ()
+    unable = ("cannot look up", "was not revoked") if login == "no default policy" else ()
     assert [warning for warning in restored.warnings if not any(each in warning for each in unable)] == []
     assert desk.find_out(desk.root()) == "old"
 
@@ -148,11 +148,13 @@ def test_a_backup_of_before_a_rekey(desk_of: Callable[[str, int], Desk], name: s
     auth = desk.prepare(LOGINS["root"])
     old_key = cluster.unseal_key
     cluster.unseal_key = rekey(cluster)
-    with pytest.raises(OtherKeysError, match="a rekey since"):
+    with pytest.raises(OtherKeysError, match="a rekey"):
         desk.restore(auth, force=True)
     assert desk.data() == "new"
     restored = desk.restore(auth, force=True, accept_other_keys=True)
-    assert "from the next start on only the unseal keys of the time of the backup" in restored.next_steps[0]
+    assert (
+        "after the next restart, only the unseal keys from the time of the backup" in restored.next_steps[0]
+    )
     cluster.kill(cluster.nodes[0])
     cluster.unseal_key = old_key
     assert desk.data() == "old"

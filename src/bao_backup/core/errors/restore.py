@@ -47,8 +47,8 @@ class UncertainNodeError(RestoreError):
 
     reason = "RestoreThroughBalancer"
     default_hint = (
-        "nothing was changed; name an address of the leader alone, such as that of a port forward, with --to "
-        "or in spec.connection.addresses"
+        "nothing was changed; use an address that leads only to the leader, such as that of a port forward,"
+        " with --to or in spec.connection.addresses"
     )
 
 
@@ -100,9 +100,9 @@ class RestoreSealedError(RestoreError):
     # A server uses the old share count until it restarts
     # (docs/decisions/0011-how-a-restore-ends.md).
     default_hint = (
-        "restart every server, and unseal it with the unseal keys of the time of the backup (if the backup "
-        "has another seal, configure that first); do not restore again; if bao status still shows the shares "
-        "and threshold of before, the server did not apply the snapshot: its log says why"
+        "restart every server, and unseal it with the unseal keys from the time of the backup (if the backup "
+        "has another seal, configure that first); do not restore again; if bao status still shows the"
+        " previous shares and threshold, the server did not apply the snapshot: its log says why"
     )
 
     def __init__(
@@ -124,7 +124,7 @@ class AlreadyInitializedError(RestoreError):
     reason = "AlreadyInitialized"
     default_hint = (
         "nothing was changed; if that cluster is alive, let new nodes join it, or restore into it without "
-        "--init; if its data is of no use, stop its servers and empty their data folders"
+        "--init; if you do not need its data, stop its servers and empty their data folders"
     )
 
 
@@ -155,8 +155,8 @@ class RestoreUnknownError(BaoBackupError):
     exit_code = 9
     reason = "RestoreUnknown"
     default_hint = (
-        "find out whose data the server holds: run bao-backup restore --find-out as soon as a login works; "
-        "do not restore again before"
+        "do not restore again yet; as soon as you can log in, check which data the server has with"
+        " bao-backup restore --find-out"
     )
 
 

@@ -32,12 +32,12 @@ def check_backup_choice(settings: RestoreSettings) -> None:
     if len(names) != 1:
         there = " and ".join(names) or "none of them"
         raise ConfigurationError(
-            "choose a backup", f"expected one of key, latest, before and file; given is {there}"
+            "choose a backup", f"expected one of key, latest, before and file; got {there}"
         )
     if choice.file and settings.source is not None:
-        raise ConfigurationError("choose a backup", "a file and a store are given")
+        raise ConfigurationError("choose a backup", "both a file and a target were given")
     if not choice.file and settings.source is None:
-        raise ConfigurationError("choose a backup", "no store is given to find it in")
+        raise ConfigurationError("choose a backup", "no target was given")
 
 
 def with_latest_spelled_out(choice: BackupChoice, prefix: str) -> BackupChoice:
@@ -81,7 +81,8 @@ def taken_too_late(choice: BackupChoice, receipt: Receipt) -> bool:
 def taken_later_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:
     """The error if all backups with an early enough slot were taken too late."""
     return ObjectNotFoundError(
-        f"find {_describe(choice)} below {prefix}/", "the backups of earlier slots were taken after this time"
+        f"find {_describe(choice)} below {prefix}/",
+        "the backups scheduled before this time were all taken after it",
     )
 
 
@@ -103,11 +104,15 @@ def _describe_existing(backups: list[StoredBackup], choice: BackupChoice) -> str
     wrong = sum(backup.damaged or backup.misdated for backup in backups)
     ordinary = [backup for backup in proven if backup.kind not in KINDS_BY_NAME]
     parts = [
-        _counted(len(backups) - len(proven) - wrong, "unproven one", " (bao-backup verify can prove it)"),
-        _counted(wrong, "damaged or misdated one", " (which only a key can mean)"),
+        _counted(
+            len(backups) - len(proven) - wrong,
+            "backup",
+            " without a receipt (bao-backup verify can write it)",
+        ),
+        _counted(wrong, "damaged or misdated one", " (select it by its ID or key)"),
         *(
             _counted(
-                sum(backup.kind == kind for backup in proven), f"{kind} one", " (which only a key can mean)"
+                sum(backup.kind == kind for backup in proven), f"{kind} one", " (select it by its ID or key)"
             )
             for kind in sorted(KINDS_BY_NAME)
         ),
@@ -124,4 +129,6 @@ def _counted(count: int, one: str, remark: str) -> str:
 def _later(ordinary: list[StoredBackup], before: datetime | None) -> str:
     if not ordinary or before is None:
         return ""
-    return f"{count_in_words(len(ordinary), 'later one')}, the oldest of {time_in_words(ordinary[-1].taken)}"
+    return (
+        f"{count_in_words(len(ordinary), 'later one')}, the oldest from {time_in_words(ordinary[-1].taken)}"
+    )

@@ -20,12 +20,12 @@ from bao_backup.core.snapshot.inventory import version_order
 
 #: In seconds. By default, a server reads a request for 30 s (docs/decisions/0011-how-a-restore-ends.md).
 LONG_TO_READ = 20.0
-CONFIGURE_SEAL = "its configuration must have the seal of the backup before it starts again (none for shamir)"
+CONFIGURE_SEAL = "configure the backup's seal before the next start (no seal stanza for shamir)"
 _REFUSED = "the server will refuse it"
 _ENTERPRISE = "+ent"
 _SERIES = (
-    "restore into a server of that version or a newer one: an older server takes it by force, and can never "
-    "be active again"
+    "restore into a server of that version or a newer one: an older server accepts it with force, but never"
+    " becomes active again"
 )
 
 
@@ -43,10 +43,8 @@ def check_expected(what: str, wanted: BackupChoice, contents: Contents, receipt:
     )
     for name, expected, found in pairs:
         if expected and expected != found:
-            why = f"its {name} is {found}" if found else f"its {name} is not known"
-            raise BackupUnexpectedError(
-                f"compare {what} with what is expected", f"{why}, expected {expected}"
-            )
+            why = f"its {name} is {found}" if found else f"its {name} is unknown"
+            raise BackupUnexpectedError(f"restore {what}", f"{why}, expected {expected}")
 
 
 def snapshot_version(contents: Contents, receipt: Receipt | None) -> str:
@@ -83,7 +81,7 @@ def compare_products(backup: str, server: str) -> tuple[str, ...]:
         return ()
     warning = (
         f"the backup is from {backup}, and the server is {server}: secrets engines and auth methods that"
-        f" {server} lacks will answer 404, and it may not start with this data; restore into {backup},"
+        f" {server} lacks will return 404, and it may not start with this data; restore into {backup},"
         " unless you mean to migrate"
     )
     return (warning,)
@@ -102,26 +100,27 @@ def compare_versions(
     ours, theirs = version_order(snapshot), version_order(server)
     if not ours or not theirs:
         both = f"the snapshot's is {snapshot or 'unknown'}, the server's {server or 'unknown'}"
-        return (*compare_products(*products), f"versions are not compared: {both}")
+        return (*compare_products(*products), f"the versions were not compared: {both}")
     warnings = [*compare_products(*products)]
     if ours > theirs:
-        why = f"it is of version {snapshot}, and the server has the lower version {server}"
+        why = f"the backup is from version {snapshot}, and the server runs the older version {server}"
         hint = _SERIES
         if warnings:
-            why = f"it is from {products[0]} {snapshot}, and the server is {products[1]} {server}"
+            why = f"the backup is from {products[0]} {snapshot}, and the server is {products[1]} {server}"
             hint = f"restore into {products[0]} {snapshot} or a later version"
         if ours[:2] > theirs[:2]:
             raise SnapshotNewerError(f"restore {what}", why, hint=hint)
         if not force:
             raise SnapshotNewerError(f"restore {what}", why)
-        warnings.append(f"the snapshot is of version {snapshot}, newer than the server's {server}")
+        warnings.append(f"the snapshot is from version {snapshot}, newer than the server's {server}")
     if ours[0] != theirs[0] and not all(products):
         warnings.append(
-            f"the snapshot is of version {snapshot}, the server's is {server}: another generation or product"
+            f"the snapshot is from version {snapshot}, the server's is {server}: another major version or"
+            " product"
         )
     if _ENTERPRISE in snapshot and _ENTERPRISE not in server:
         warnings.append(
-            f"the snapshot is of an Enterprise server ({snapshot}), the target is none ({server})"
+            f"the snapshot is from an Enterprise server ({snapshot}), and this server is not one ({server})"
         )
     return tuple(warnings)
 
@@ -161,7 +160,7 @@ def compare_seals(
     Raises OtherSealError if the server would accept the backup, but could not start with it.
     """
     if inventory.seal is None:
-        return (f"the snapshot does not tell its seal; the server's is {server.describe()}",)
+        return (f"the snapshot does not name its seal; the server's is {server.describe()}",)
     both = f"the backup's seal is {inventory.seal_in_words}, the server's is {server.describe(server_keys)}"
     if not needs_other_seal(inventory, server, server_keys):
         if server.automatic or inventory.seal == server:
@@ -188,14 +187,16 @@ def compare_clusters(
         automatic: the backup has an automatic seal. With its key, a server needs no force.
     """
     if receipt is None:
-        return ("it has no receipt: only its own checksums prove it, and its cluster is unknown",)
+        return (
+            "the backup has no receipt: only its own checksums were verified, and its cluster is unknown",
+        )
     there = receipt.cluster
     if is_foreign(receipt, leader):
-        words = f"it is of another cluster ({there.namespace}/{there.name}, id {there.id})"
+        words = f"the backup is from another cluster ({there.namespace}/{there.name}, id {there.id})"
         refused = "a server with other keys is likely to refuse it without force: true (--force)"
         return (words if force or automatic else f"{words}: {refused}",)
     if not own:
-        return (f"it is of another folder than the cluster's own ({there.namespace}/{there.name})",)
+        return (f"the backup is from another cluster's folder ({there.namespace}/{there.name})",)
     return ()
 
 
@@ -233,8 +234,8 @@ def compare_members(contents: Contents, members: Sequence[str] | None) -> tuple[
         return ()
     named = ", ".join(server.address for server in contents.meta.servers) or "it does not name them"
     warning = (
-        f"the nodes in the snapshot ({named}) must be gone, or out of reach of the cluster's own: a standby"
-        " that reaches one of them may be removed from its cluster for good"
+        f"the nodes in the snapshot ({named}) must be gone, or out of reach of this cluster's nodes: a"
+        " standby that reaches one of them may be removed from its cluster for good"
     )
     return (warning,)
 
@@ -299,23 +300,21 @@ def compare_keys(
         return ()  # automatic seals: they were compared already
     backup = contents.inventory.key_generation
     if not server_keys or not backup:
-        return (
-            "it is unknown whether today's unseal keys open it afterwards: keep those of the backup's time",
-        )
+        return ("the current unseal keys may not work afterwards: keep those from the time of the backup",)
     if backup == server_keys:
         return ()
     words, since = (
-        "afterwards only the unseal keys of the time of the backup open the server",
-        "a rekey since",
+        "afterwards only the unseal keys from the time of the backup will unseal the server",
+        "a rekey",
     )
     if unseal_keys_differ(contents.inventory, seal, receipt, leader):
-        words += ", and not today's seal" if seal.automatic else ", and not today's"
+        words += ", not the current seal" if seal.automatic else ", not the current ones"
     else:
-        words += "; they are today's only if nothing but the root key was rotated since"
+        words += "; they match the current ones only if just the root key was rotated"
         since += ", or a rotation of the root key"
     same = receipt is not None and bool(leader.cluster_id) and receipt.cluster.id == leader.cluster_id
     if same and not accepted:
-        why = f"it is of a time with other keys ({since}): {words}"
+        why = f"the keys have changed since the backup ({since}): {words}"
         raise OtherKeysError(f"restore into {leader.address}", why)
     return (words,)
 
@@ -325,4 +324,6 @@ def slow_source(seconds: float) -> tuple[str, ...]:
     if seconds < LONG_TO_READ:
         return ()
     unless = "unless the http_read_timeout of its listener is longer"
-    return (f"reading it took {seconds:.0f} s: a server that has it not within 30 s refuses it, {unless}",)
+    return (
+        f"reading the backup took {seconds:.0f} s: the server refuses uploads slower than 30 s, {unless}",
+    )

@@ -30,7 +30,7 @@ class Basis(StrEnum):
 
 _NOT_COMPARED = (
     "the server has other data than before, but its records were not compared with the backup's: no login"
-    " that may read them works there"
+    " with permission to read them works"
 )
 
 
@@ -76,7 +76,7 @@ def evidence_of_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
     if found is False and sample.leader is not None:
         text = "no longer has the marker that was written just before the snapshot was sent"
         return Evidence(origin=DataOrigin.BACKUP, basis=Basis.MARKER, text=text, doubt=_NOT_COMPARED)
-    return Evidence(origin=DataOrigin.UNKNOWN, text="does not show whose data it holds")
+    return Evidence(origin=DataOrigin.UNKNOWN, text="does not show which data it has")
 
 
 def combine(comparison: RecordComparison, other: Evidence, *, settled: bool) -> Evidence:

@@ -141,7 +141,7 @@ def assess(submitted: Submitted, samples: Sequence[HealthSample]) -> Assessment:
         return Assessment(Stability.NOT_YET, f"no leader answers ({newest.describe()})")
 
     if not _led_by(samples, SETTLED_SAMPLES, leader):
-        return Assessment(Stability.NOT_YET, f"{leader.address} leads, and has not settled")
+        return Assessment(Stability.NOT_YET, f"{leader.address} leads, and is still loading the snapshot")
     complete = _followed_as_before(submitted, newest) or _led_by(samples, LONGEST_SAMPLES, leader)
     why = "" if complete else f", and not all nodes follow it yet ({newest.describe()})"
     return Assessment(Stability.SETTLED, f"{leader.address} leads{why}", complete)

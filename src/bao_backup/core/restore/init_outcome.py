@@ -77,7 +77,7 @@ def _then(state: str, error: BaoBackupError, step: str) -> str:
         error, InterruptedRunError | RestoreError | LeaderLostError
     )
     own = "" if is_general and (step or isinstance(error, InterruptedRunError)) else error.hint
-    return "; ".join(filter(None, (state, own, step or ("" if own else "run it again"))))
+    return "; ".join(filter(None, (state, own, step or ("" if own else "run the command again"))))
 
 
 def _with_hint(error: BaoBackupError, hint: str) -> BaoBackupError:
@@ -118,10 +118,11 @@ def _find_out(proposal: InitProposal) -> str:
 def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
     """The error for a server with an automatic seal that has sealed itself in the restore."""
     first, seal = proposal.new_nodes[0], proposal.contents.inventory.seal_in_words
-    why = f"it has sealed itself, as it does if its seal lacks the backup's key ({seal})"
+    why = f"it has sealed itself, which happens if its seal lacks the backup's key ({seal})"
     hint = (
-        "give every server the seal of the backup with the very key of that time, and restart it; recovery"
-        f" keys do not replace that key; if it stays sealed, its log says why: then {_start_over(proposal)}"
+        "give every server the seal of the backup with the same key as at the time of the backup, and"
+        " restart it; recovery keys do not replace that key; if it stays sealed, its log says why: then"
+        f" {_start_over(proposal)}"
     )
     return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
 
@@ -198,7 +199,7 @@ def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, 
     """What a run without a login has not confirmed. `first` is the first node at the end."""
     if not first.is_unsealed:
         return ("whether anybody has the unseal keys, and whether the server starts with this data",)
-    logins = "secrets, logins and the Raft members, which only a login shows"
+    logins = "secrets, logins and the Raft members, because that needs a login"
     if _expected_id(proposal) and first.cluster_id:
         return (logins,)
     return (logins, "the cluster id, since the backup has no receipt that names it, or the server hides it")

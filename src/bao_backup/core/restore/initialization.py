@@ -45,7 +45,10 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
     def keys_in_words(self) -> str:
         """Say what opens the servers afterwards."""
         if self.seal.automatic:
-            return "the backup's seal opens it; the recovery keys are those from the time of the backup"
+            return (
+                "the backup's seal will unseal the servers; the recovery keys are those from the time of"
+                " the backup"
+            )
         if self.has_keys:
             return "the given keys open the backup, and will unseal the servers"
         return f"none were given: afterwards the server waits for {describe_needed_keys(self.seal)}"
@@ -59,7 +62,7 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
         return (
             f"initialises: {first.name}, version {first.version or 'unknown'}",
             *(f"joins it:    {node.name}" for node in others),
-            f"with:        {self.location}{since}, {what}, version {self.version or 'unknown'}, proven",
+            f"with:        {self.location}{since}, {what}, version {self.version or 'unknown'}, verified",
             f"keys:        {self.keys_in_words}",
             *(f"warning:     {warning}" for warning in self.warnings),
         )
@@ -96,10 +99,10 @@ def seal_of_backup(inventory: Inventory, *, keys_given: bool) -> Seal:
     seal = inventory.seal
     if seal is None:
         hint = f"{UNCHANGED}; initialise and unseal a server yourself, then restore with --force"
-        raise OtherSealError(_DOING, "the backup does not tell its seal", hint=hint)
+        raise OtherSealError(_DOING, "the backup does not name its seal", hint=hint)
     if seal.automatic and keys_given:
         why = f"unseal keys are given, and the backup has an automatic seal ({inventory.seal_in_words})"
-        raise ConfigurationError(_DOING, why, hint="leave the keys out: the servers unseal themselves")
+        raise ConfigurationError(_DOING, why, hint="remove the keys: the servers unseal themselves")
     return seal
 
 
@@ -118,8 +121,8 @@ def refuse_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str)
     elif all(node.state is NodeState.SEALED for node in nodes if node.initialized):
         hint = (
             f"{UNCHANGED}; if a sealed server has the data that you want, as after an earlier restore, unseal"
-            " it, and let new nodes join it; if it has joined a living cluster by its retry_join, only unseal"
-            " it; if its data is of no use, stop the new servers and empty their data folders"
+            " it, and let new nodes join it; if it has joined a running cluster by its retry_join, only"
+            " unseal it; if you do not need its data, stop the new servers and empty their data folders"
         )
     raise AlreadyInitializedError(_DOING, "; ".join(found), hint=hint)
 
@@ -202,7 +205,7 @@ def without_aliases(proposal: InitProposal, answers: Sequence[NodeStatus]) -> In
         and leader.state is NodeState.ACTIVE
         and response.cluster_id == leader.cluster_id
     ]
-    warnings = (f"{node.name} reaches the same server as {first.name}, so it is left out" for node in aliases)
+    warnings = (f"{node.name} reaches the same server as {first.name}, so it is skipped" for node in aliases)
     return replace(
         proposal,
         new_nodes=tuple(node for node in proposal.new_nodes if node not in aliases),
@@ -231,8 +234,8 @@ def describe_risks(contents: Contents, seal: Seal, absent: Sequence[NodeStatus])
     members = contents.meta.servers
     named = ", ".join(server.address for server in members)
     warnings = [
-        f"no server answers at {node.name} ({node.description}): it is left out, and it is unknown whether"
-        " an initialised one runs there"
+        f"no server responds at {node.name} ({node.description}): it is skipped, although an initialised"
+        " server may run there"
         for node in absent
     ]
     if members:
@@ -242,7 +245,7 @@ def describe_risks(contents: Contents, seal: Seal, absent: Sequence[NodeStatus])
         )
     if seal.automatic:
         warnings.append(
-            f"only the restore shows whether the servers' {seal.type} seal has the backup's key: with another"
-            " key the server stays sealed"
+            f"the servers' {seal.type} seal cannot be checked in advance: without the backup's key, the"
+            " server stays sealed"
         )
     return tuple(warnings)

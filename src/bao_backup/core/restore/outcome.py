@@ -20,7 +20,7 @@ from bao_backup.core.snapshot.contents import Inventory
 
 #: The command that finds out later; its other options are those of the restore.
 FIND_OUT = "bao-backup restore --find-out"
-_FIND_OUT = RestoreUnknownError.default_hint
+_FIND_OUT = f"check which data the server has with {FIND_OUT}; do not restore again before that"
 LOGINS_GONE = (
     "tokens and leases issued since the backup are gone: log in again, and revoke newer dynamic credentials"
     " in their own systems"
@@ -47,7 +47,7 @@ def next_steps(
         old_tls_key: the leader may have kept its former Raft TLS key.
     """
     sealed = [node.address for node in sample.nodes if node.state is NodeState.SEALED]
-    keys = "the unseal keys of the time of the backup"
+    keys = "the unseal keys from the time of the backup"
     unseal = (f"unseal {', '.join(sealed)} with {keys}",) if sealed else ()
     if sealed and automatic:
         unseal = (f"restart {', '.join(sealed)}: it is sealed, and unseals itself with the backup's seal",)
@@ -55,7 +55,7 @@ def next_steps(
     first = (headline(stale), *configure, *restart_steps(stale)) if stale else configure
     if old_tls_key and not stale:
         first += (BEFORE_OTHERS_JOIN,)
-    count = (f"from the next start on only {keys} open the server: keep them, or rekey now",)
+    count = (f"after the next restart, only {keys} unseal the server: keep them, or rekey now",)
     return (*first, *unseal, *(count if other_keys else ()), LOGINS_GONE)
 
 
@@ -69,9 +69,9 @@ def explain_refusal(error: RestoreRefusedError, inventory: Inventory) -> Restore
     if error.hint != error.default_hint or inventory.seal is None or not inventory.seal.automatic:
         return error
     hint = (
-        "nothing was applied; restore into a server whose seal has the very key of the backup's"
-        f" ({inventory.seal_in_words}), and may decrypt with it; do not force the restore: without that key"
-        " the server would lose its data and stay sealed"
+        "nothing was applied; restore into a server whose seal uses the same key as the backup's"
+        f" ({inventory.seal_in_words}) and has permission to decrypt; do not force the restore: without that"
+        " key the server would lose its data and stay sealed"
     )
     return RestoreRefusedError(error.doing, error.why, hint=hint, details=error.details)
 
@@ -90,29 +90,29 @@ def sealed_error(
         return RestoreUnknownError(doing, why, hint=hint)
     if submitted.seals and submitted.automatic_seal:
         cure = (
-            f"give every server the seal of the backup ({submitted.automatic_seal}) with the very key of that"
-            " time, and restart it; recovery keys do not replace that key"
+            f"give every server the seal of the backup ({submitted.automatic_seal}) with the same key as at"
+            " the time of the backup, and restart it; recovery keys do not replace that key"
         )
         if submitted.accepted:
             outcome = f"the server has the backup, but lacks the key of its seal ({submitted.automatic_seal})"
             hint = f"{cure}; do not restore again; if it stays sealed, its log says why"
             return RestoreSealedError(doing, seen, hint=hint, outcome=outcome)
-        hint = f"start every server again; if it stays sealed, {cure}; then {_FIND_OUT}"
-        return RestoreUnknownError(doing, f"the server's answer was lost; {seen}", hint=hint)
+        hint = f"restart every server; if it stays sealed, {cure}; then {_FIND_OUT}"
+        return RestoreUnknownError(doing, f"the server's response was lost; {seen}", hint=hint)
     if submitted.seals and submitted.accepted:
         # It begins with the good outcome: many people read this on their worst day.
         outcome = "the server has the backup, and is waiting for the backup's unseal keys"
         return RestoreSealedError(doing, seen, outcome=outcome)
     if submitted.seals:
-        why = f"the server's answer was lost; {seen}"
+        why = f"the server's response was lost; {seen}"
         hint = (
-            "start every server again, then unseal it with the unseal keys of the time of the backup, or with"
+            "restart every server, then unseal it with the unseal keys from the time of the backup, or with"
             f" those from before the restore if it refuses them; then {_FIND_OUT}"
         )
         return RestoreUnknownError(doing, why, hint=hint)
     why = (
-        f"the server is sealed ({seen}): it failed while it applied the snapshot, or it was restarted; whose"
-        " data it holds is not known"
+        f"the server is sealed ({seen}): it failed while it applied the snapshot, or it was restarted; it is"
+        " unknown which data it has"
     )
     hint = f"its log says why; remove the cause, start it again, unseal it, then {_FIND_OUT}"
     return RestoreUnknownError(doing, why, hint=hint)
@@ -128,13 +128,13 @@ def not_applied_error(
     """
     leader, took = sample.leader, submitted.leader.address
     who = leader.address if leader is not None else "the leader"
-    why = f"{who} leads since then and {evidence.text}: nothing was restored"
+    why = f"the new leader, {who}, {evidence.text}: nothing was restored"
     if len(submitted.before.nodes) < 2 or sample.led_by(submitted.leader):
         return RestoreNotAppliedError(doing, why)
     hint = (
-        f"{took} received the snapshot and may hold the backup's data alone: before it leads again, remove it"
-        " from the cluster, empty its data folder and let it join again; its log says why it stopped leading;"
-        " then restore again"
+        f"{took} received the snapshot and may be the only node with the backup's data: before it becomes"
+        " leader again, remove it from the cluster, empty its data folder and let it join again; its log"
+        " says why it stopped leading; then restore again"
     )
     return RestoreNotAppliedError(doing, why, hint=hint)
 
@@ -148,10 +148,10 @@ def unknown_error(
         doing: the action.
         submitted: what was sent.
         seen: the newest observation.
-        ended: why the run stopped watching: "after 600 s", "since this run was ended (SIGTERM)".
+        ended: why the run stopped watching: "after 600 s", "when this run was interrupted (SIGTERM)".
         missing: the reasons why evidence is missing, for people.
     """
-    began = "the server accepted the snapshot" if submitted.accepted else "the server's answer was lost"
+    began = "the server accepted the snapshot" if submitted.accepted else "the server's response was lost"
     lacks = "".join(f"; {each}" for each in missing if each not in seen)
     why = f"{began}, and {ended} the outcome is still unknown; last seen: {seen}{lacks}"
     return RestoreUnknownError(doing, why)
@@ -167,10 +167,10 @@ def foreseen_doubts(*, may_read: bool | None, may_mark: bool | None) -> tuple[st
     if may_mark:
         return ()
     if may_mark is None:
-        why = "the login may not ask for its own permissions"
+        why = "the token cannot look up its own capabilities"
     elif may_read:
-        why = "the login may not write a marker, so it must still work when the backup's data is there"
+        why = "the token cannot write a marker, so the login must still work after the restore"
     else:
-        why = "the login may neither read snapshots nor write a marker"
+        why = "the token can neither read snapshots nor write a marker"
     needs = f'path "{MARKER_PATH}" {{ capabilities = ["update"] }}'
-    return (f"whether the restore happened may stay unknown: {why}; the policy needs: {needs}",)
+    return (f"the outcome of the restore may stay unknown: {why}; the policy needs: {needs}",)

@@ -2,17 +2,11 @@
 
 from __future__ import annotations
 
-from datetime import datetime
-
-from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.restore.outcome import explain_refusal
 from bao_backup.core.restore.proposal import Proposal
-from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.values import Moment, Value
-
-DRY_RUN = "this is a dry run: nothing was changed"
 
 
 class RestorePlan(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -48,28 +42,6 @@ def plan_of(proposal: Proposal) -> RestorePlan:
         force=proposal.force,
         safety_backup=proposal.safety,
         unseal_keys=proposal.keys_in_words,
-    )
-
-
-def planned(proposal: Proposal, started: datetime, finished: datetime) -> Result:
-    """The result of a dry run that found no obstacle."""
-    key = proposal.stored.key
-    return Result(
-        outcome=Outcome.SUCCEEDED,
-        reason="RestorePlanned",
-        message=f"{key} would be restored to {proposal.namespace}/{proposal.name}; {DRY_RUN}",
-        exit_code=0,
-        key=key,
-        size=proposal.contents.size,
-        sha256=proposal.contents.sha256,
-        started=started,
-        finished=finished,
-        trigger=Trigger.MANUAL,
-        raft_index=proposal.contents.meta.index,
-        raft_term=proposal.contents.meta.term,
-        server_version=proposal.leader.version,
-        cluster_id=proposal.leader.cluster_id,
-        warnings=proposal.warnings,
     )
 
 

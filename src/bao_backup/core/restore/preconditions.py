@@ -43,12 +43,12 @@ def check_may_restore(capabilities: Capabilities, leader: Leader, *, force: bool
     path = restore_path(force=force)
     if capabilities is None:
         return (
-            f"the login may not ask for its permissions: only the answer shows whether {path} is allowed",
+            f"the token cannot look up its own capabilities, so its permission on {path} was not checked",
         )
     if not capabilities.get(path, frozenset()) & {"update", "root"}:
         raise RestoreDeniedError(
-            f"restore at {leader.address}",
-            f"the login may not update {path}",
+            f"restore into {leader.address}",
+            f"the token lacks permission to update {path}",
             hint=f'the policy needs: path "{path}" {{ capabilities = ["update"] }}',
         )
     return ()
@@ -79,8 +79,8 @@ def decide_safety(
         return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {said}",))
     if capabilities is not None and not capabilities.get(SNAPSHOT_PATH, frozenset()) & {"read", "root"}:
         raise SafetyBackupError(
-            f"back up what is at {leader.address}",
-            f"the login may not read {SNAPSHOT_PATH}",
+            f"take a safety backup of {leader.address}",
+            f"the token lacks permission to read {SNAPSHOT_PATH}",
             hint=f'the policy needs: path "{SNAPSHOT_PATH}" {{ capabilities = ["read", "update"] }}; '
             "or skip the safety backup: safetyBackup: false (--no-safety-backup)",
         )

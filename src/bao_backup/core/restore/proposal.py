@@ -13,8 +13,8 @@ from bao_backup.core.values import Moment, Value
 
 _RECOVERY = "the recovery keys are those from the time of the backup"
 _UNKNOWN_SEAL_KEY = (
-    "; whether today's seal has that key is not known: if not, the server stays sealed, whereas without force"
-    " it would refuse the backup"
+    "; if the current seal lacks that key, the server stays sealed, whereas without force it would refuse"
+    " the backup"
 )
 
 
@@ -83,7 +83,7 @@ class Proposal(Value, frozen=True, kw_only=True):
         """The number of overwritten nodes: all members, not only those with a given address."""
         asked = len(self.nodes)
         if self.members is None:
-            return f"{count_in_words(asked, 'node')} given, how many the cluster has is not known"
+            return f"{count_in_words(asked, 'node')} given, cluster size unknown"
         known = len(self.members)
         return count_in_words(known, "node") + (f", of which {asked} given" if asked < known else "")
 
@@ -101,23 +101,23 @@ class Proposal(Value, frozen=True, kw_only=True):
     def keys_in_words(self) -> str:
         """Name the keys that open the server afterwards. Without force, it refuses a backup of others."""
         if self._same_keys and not self.seal.automatic:
-            return "afterwards today's unseal keys open it, as before"
+            return "unchanged: the current keys will still unseal the server"
         if self._same_keys:
-            return f"afterwards today's seal opens it, as before; {_RECOVERY}"
+            return f"unchanged: the current seal will still unseal the server; {_RECOVERY}"
         return self._keys_by_force() if self.force else self._keys_without_force()
 
     def _keys_by_force(self) -> str:
         inventory = self.contents.inventory
         if inventory.seal is None:
-            return "afterwards the keys from the time of the backup open it; which they are is not known"
+            return "the server will need the backup's keys; the backup does not say which seal it uses"
         if inventory.seal.automatic:
             same_kind = inventory.seal.type == self.seal.type
-            today = _UNKNOWN_SEAL_KEY if same_kind else ", and NOT today's"
-            return f"afterwards the backup's seal opens it ({inventory.seal_in_words}){today}; {_RECOVERY}"
-        of_backup = "afterwards the unseal keys from the time of the backup open it"
+            today = _UNKNOWN_SEAL_KEY if same_kind else ", NOT the current one"
+            return f"the server will need the backup's seal ({inventory.seal_in_words}){today}; {_RECOVERY}"
+        of_backup = "the server will need the unseal keys from the time of the backup"
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
-            return f"{of_backup}, and NOT today's" + " seal" * self.seal.automatic
-        return f"{of_backup}; whether they are today's is not known"
+            return f"{of_backup}, NOT the current {'seal' if self.seal.automatic else 'ones'}"
+        return f"{of_backup}; they may differ from the current ones"
 
     def _keys_without_force(self) -> str:
         """What is known of keys that are not known to be today's. The server checks them itself."""
@@ -125,15 +125,15 @@ class Proposal(Value, frozen=True, kw_only=True):
         if inventory.seal is not None and inventory.seal.type != self.seal.type:
             return f"the backup needs its own seal ({inventory.seal_in_words}): the server will refuse it"
         if self.seal.automatic:
-            return f"the server refuses the backup unless today's seal has its key; {_RECOVERY}"
+            return f"the server refuses the backup unless the current seal has the backup's key; {_RECOVERY}"
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
-            return "the backup needs the unseal keys of its time, and NOT today's: the server will refuse it"
+            return "the backup needs other unseal keys than the current ones: the server will refuse it"
         if self.server_keys and inventory.key_generation:
             return (
-                "the backup is from a time with other keys: after a rekey it needs the unseal keys of that"
-                " time, and the server will refuse it; a rotation of the root key alone does no harm"
+                "the keys have changed since the backup: after a rekey the server will refuse it; a"
+                " rotation of the root key alone does no harm"
             )
-        return "whether the backup has today's unseal keys is not known: if not, the server will refuse it"
+        return "unknown: the server will refuse the backup unless it has the current unseal keys"
 
     def lines(self) -> tuple[str, ...]:
         """Describe the restore for a log, one fact per line, warnings last."""
@@ -144,7 +144,7 @@ class Proposal(Value, frozen=True, kw_only=True):
         size, index = size_in_words(self.contents.size), self.contents.meta.index
         safety = f"it is backed up first, to {self.safety}" if self.safety else "it is NOT backed up first"
         there = f"{target.address} leads {self.nodes_in_words}, version {target.version or 'unknown'}"
-        what = f"{size}, Raft index {index}, version {self.version or 'unknown'}, proven"
+        what = f"{size}, Raft index {index}, version {self.version or 'unknown'}, verified"
         return (
             f"overwrites: {self.namespace}/{self.name}{names}, all of its data: {there}",
             f"with:       {self.location}{since}, {what}",
@@ -164,7 +164,7 @@ def unseal_with(proposal: Proposal) -> str:
     """The keys that people must enter when a node starts after the restore. Empty: it unseals itself."""
     if seal_afterwards(proposal).automatic:
         return ""
-    return "the unseal keys of the time of the backup" if proposal.seals else "today's unseal keys"
+    return "the unseal keys from the time of the backup" if proposal.seals else "the current unseal keys"
 
 
 def ends_sealed(proposal: Proposal) -> bool:

@@ -35,7 +35,9 @@ def uncertain_node_error(leader: Leader, route: Route, *, followed: str = "") ->
     why = f"it is {route.describe()}, so the snapshot could reach a standby, which would seal itself"
     doing = f"restore through {leader.address}"
     if followed:
-        return UncertainNodeError(doing, f"{why}; the leader's own address does not help ({followed})")
+        return UncertainNodeError(
+            doing, f"{why}; the leader's advertised address does not work either ({followed})"
+        )
     if not route.leader_address:
         return UncertainNodeError(doing, why)
     hint = (

@@ -12,6 +12,8 @@ from bao_backup.core.values import Moment, Value
 
 #: The start of a "warning" that only says what a check does not cover. Nobody is alerted by it.
 NOT_CHECKED = "not checked: "
+#: The end of the message of a dry run.
+DRY_RUN = "this is a dry run: nothing was changed"
 #: Begins each warning about the data that a backup has lost. The finding `InventoryDropped` covers these.
 SHRUNK = "backup has shrunk: "
 

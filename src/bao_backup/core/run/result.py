@@ -14,13 +14,13 @@ from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
 from bao_backup.core.errors.terms import for_cluster_document
-from bao_backup.core.run.outcome import NOT_CHECKED, Outcome, Result, RetentionOutcome
+from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED, Outcome, Result, RetentionOutcome
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
 
 if TYPE_CHECKING:  # only restores load it
     from bao_backup.core.restore.initialization import CompletedInit
-    from bao_backup.core.restore.proposal import CompletedRestore
+    from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 
 T = TypeVar("T")
 #: Kubernetes keeps 4,096 bytes of a termination message. This limit leaves a reserve.
@@ -124,6 +124,28 @@ def initialized(done: CompletedInit, *, in_job: bool) -> Result:
         restored_node=done.node,
         restart_required=done.restart_required,
         next_step="; ".join(done.next_steps),
+    )
+
+
+def planned(proposal: Proposal, started: datetime, finished: datetime) -> Result:
+    """The result of a dry run that found no obstacle."""
+    key = proposal.stored.key
+    return Result(
+        outcome=Outcome.SUCCEEDED,
+        reason="RestorePlanned",
+        message=f"{key} would be restored to {proposal.namespace}/{proposal.name}; {DRY_RUN}",
+        exit_code=0,
+        key=key,
+        size=proposal.contents.size,
+        sha256=proposal.contents.sha256,
+        started=started,
+        finished=finished,
+        trigger=Trigger.MANUAL,
+        raft_index=proposal.contents.meta.index,
+        raft_term=proposal.contents.meta.term,
+        server_version=proposal.leader.version,
+        cluster_id=proposal.leader.cluster_id,
+        warnings=proposal.warnings,
     )
 
 

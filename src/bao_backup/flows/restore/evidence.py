@@ -30,12 +30,12 @@ FAILURES = 3
 COMPARISONS = 3
 #: How often a login is tried under one leadership: a server may lock out an account that fails too often.
 LOGIN_ATTEMPTS = 3
-_NOT_ASKED = Evidence(origin=DataOrigin.UNKNOWN, text="has not been asked whose data it holds")
+_NOT_ASKED = Evidence(origin=DataOrigin.UNKNOWN, text="has not been checked yet")
 #: Not "the backup": only the records show which snapshot was applied.
 _SERVES = "serves restored data now; comparing it with the backup to confirm the restore"
 #: From this size on, the comparison takes long, and people want to know that the outage is over.
 _LARGE_BACKUP_BYTES = 100 * 1024**2
-_NO_MARKER = f"no marker was written: the login may not update {MARKER_PATH}"
+_NO_MARKER = f"no marker was written: the token lacks permission to update {MARKER_PATH}"
 
 
 class EvidenceGatherer:
@@ -119,7 +119,7 @@ class EvidenceGatherer:
         if other.basis is Basis.MARKER:
             self._announce(leader, other)
         if cannot_be_applied_yet(self._submitted, sample):
-            return Evidence(origin=DataOrigin.UNKNOWN, text="has applied nothing since")
+            return Evidence(origin=DataOrigin.UNKNOWN, text="has not applied the snapshot yet")
         if self._due:
             self._due -= 1
             return self._evidence

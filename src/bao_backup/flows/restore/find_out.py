@@ -133,7 +133,7 @@ def find_out(
             try:
                 nodes, stale = server.retry(check)
             except (LeaderError, LeaderLostError, LoginError) as error:
-                unchecked = f"the standbys are not checked: {error.summary}"
+                unchecked = f"the standbys were not checked: {error.summary}"
     finally:
         why = server.login.release(may_be_gone=False)
     if rival is not None or comparison.origin is DataOrigin.UNKNOWN:  # no result will carry them
@@ -203,7 +203,7 @@ def _to_restart(
         stale = tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in behind))
     return StaleStandbys(
         nodes=stale,
-        unseal_with="" if bao.seal(leader).automatic else "the unseal keys of the time of the backup",
+        unseal_with="" if bao.seal(leader).automatic else "the unseal keys from the time of the backup",
         namespace=namespace_of_servers([check.node.address for check in nodes], ""),
         leader=last,
         product=leader.product,
@@ -216,7 +216,7 @@ def _raise_unless_backup(doing: str, comparison: RecordComparison, rival: Rival 
         why = f"{describe_likeness(*rival)}; it holds {figures}"
         raise RestoreUnknownError(doing, why, hint=_ASK_FOR_RIVAL.format(key=rival.key))
     if comparison.origin is DataOrigin.BEFORE:
-        raise RestoreNotAppliedError(doing, f"it holds the data from before: {figures}")
+        raise RestoreNotAppliedError(doing, f"it still holds the data from before the restore: {figures}")
     if comparison.origin is DataOrigin.UNKNOWN:
         why = f"the origin of its data is unknown: it holds {figures}: {comparison.why_unknown}"
         raise RestoreUnknownError(doing, why, hint=_LOOK if comparison.with_before else _GIVE_FORMER)

@@ -71,8 +71,10 @@ class FirstNode:
                 raise
             self.stage = InitStage.INITIALIZED
             if not self._node.is_alone():
-                why = "it is a load balancer: other nodes answer there, too"
-                raise InitIncompleteError(f"restore into {self._name}", why, hint="name each node by itself")
+                why = "it is a load balancer: other nodes respond there, too"
+                raise InitIncompleteError(
+                    f"restore into {self._name}", why, hint="give each node's own address"
+                )
             if self._throwaway_keys:
                 self._open(self._throwaway_keys)
             self._wait_for("become active", _is_active, self._retry.leader_wait)
@@ -98,7 +100,10 @@ class FirstNode:
 
     def _open(self, keys: Sequence[bytes]) -> None:
         if not self._node.unseal(keys):
-            why = "it is still sealed after it received all keys, as if somebody else entered keys, too"
+            why = (
+                "it is still sealed after it received all keys, perhaps because somebody else is entering"
+                " keys"
+            )
             raise RestoreRefusedError(f"unseal {self._name}", why)
 
     @property

@@ -207,8 +207,8 @@ class InitFlow:
         # A person may have taken long to answer.
         now = self._survey(proposal.seal, proposal.receipt).given
         if changed := [node.name for node in proposal.new_nodes if node not in now]:
-            why = f"{', '.join(changed)} does not answer as it did before the confirmation"
-            raise RestoreError(f"restore {proposal.location}", why, hint="run it again")
+            why = f"{', '.join(changed)} has changed since the confirmation"
+            raise RestoreError(f"restore {proposal.location}", why, hint="run the command again")
         node = self._servers.node(proposal.new_nodes[0])
         self._first = first = FirstNode(node, proposal, self._source, self._context, self._retry)
         member = first.initialize()

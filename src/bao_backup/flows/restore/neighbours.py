@@ -93,7 +93,7 @@ class Neighbours:
         )
         for number, backup in enumerate(earlier):
             if number == MOST_NEIGHBOURS:
-                self.warnings.append(f"not compared with {backup.key}, and the backups beyond it")
+                self.warnings.append(f"not compared with {backup.key} or more distant backups")
                 return
             yield backup
 

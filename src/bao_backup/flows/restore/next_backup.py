@@ -55,7 +55,7 @@ def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str
     return (
         f"the restored data lacks {lost} that the newest backup {name} holds, "
         f"so expect the finding InventoryDropped with the cluster's next backup{condition}; "
-        "retention then keeps all older backups until you accept that one"
+        "retention then keeps all older backups until you accept the loss"
     )
 
 

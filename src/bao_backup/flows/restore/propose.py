@@ -75,7 +75,7 @@ def propose(
     leader = find_receiver(bao, leader, follow=settings.follow_leader)
     sample = server.sample()
     if not sample.led_by(leader):
-        raise LeaderLostError(f"look at {leader.address}", "it is not the leader any more")
+        raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
     nodes = sample.nodes
     decision = decide_safety(capabilities, nodes, leader, wanted=bool(safety_place))
     warnings += decision.warnings

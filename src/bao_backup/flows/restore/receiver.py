@@ -34,7 +34,7 @@ def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
     if found := _among_addresses(bao, leader, members):
         return found
     own = bao.nodes()[0]
-    said = "it is not the leader of this cluster alone" if own.leader else own.description
+    said = "it may reach other nodes than this cluster's leader" if own.leader else own.description
     raise uncertain_node_error(leader, route, followed=f"{own.address}: {said}")
 
 
@@ -42,7 +42,7 @@ def _among_addresses(bao: Bao, leader: Leader, members: tuple[str, ...] | None) 
     nodes = bao.nodes()
     active = [node.leader for node in nodes if node.leader and node.leader.cluster_id == leader.cluster_id]
     if not active:
-        raise LeaderLostError(f"look at {leader.address}", "it is not the leader any more")
+        raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
     for candidate in active:
         if reaches_leader(bao.route(candidate), nodes, members):
             bao.prefer(candidate.address)

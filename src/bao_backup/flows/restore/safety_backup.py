@@ -124,7 +124,9 @@ class SafetyBackup:
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
         if taken.found:
-            why = f"another start of this run has backed up what was there ({self.key}), and may have sent it"
+            why = (
+                f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
+            )
             raise RestoreUnknownError(f"restore {self._settings.namespace}/{self._settings.name}", why)
         self._context.reporter.report(f"the safety backup is {self.key}")
 
@@ -133,7 +135,7 @@ class SafetyBackup:
 
         Raises SafetyBackupError if the backup or the target is encrypted, and no recipients are proven.
         """
-        why = "backups there are encrypted, and no recipients are known for this one"
+        why = "the backups there are encrypted, and the recipients for the safety backup are unknown"
         if place == self._settings.source and is_encrypted(proposal.stored.key):
             if recipients := proven_recipients(proposal.receipt, self._context.identities):
                 return recipients
@@ -142,7 +144,10 @@ class SafetyBackup:
                 self.warnings += (_IN_PLAINTEXT,) if seems_encrypted(store, place.prefix) else ()
             return ()
         elif proposal.encrypted:
-            why = "the backup to restore is encrypted, and no receipt names the recipients for this one"
+            why = (
+                "the backup to restore is encrypted, and no receipt names the recipients for the safety"
+                " backup"
+            )
         elif not seems_encrypted(store, place.prefix):
             return ()
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"

@@ -172,9 +172,10 @@ class BackupSource:
                 continue
             if found == cluster_id:
                 raise BackupUnexpectedError(
-                    f"choose {backup.location}",
-                    f"it is of the cluster {other}, and the server's own cluster {cluster_id} has {each.key}",
-                    hint=f"restore that with its key, or the other one with --expect-cluster-id {other}",
+                    f"restore {backup.location}",
+                    f"the backup is from the cluster {other}, but {each.key} is from this server's cluster"
+                    f" {cluster_id}",
+                    hint=f"restore that one by its key, or accept this one with --expect-cluster-id {other}",
                 )
             if found not in {"", other} and not third:
                 third = f"the folder also has backups of the cluster {found}, as {each.key}"
@@ -245,7 +246,7 @@ class BackupSource:
         if source.receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
             self._warn_of_damage(source)
             if source.receipt.moved:
-                self._warnings.append(f"it was moved here from {source.receipt.moved_from}")
+                self._warnings.append(f"the backup was moved here from {source.receipt.moved_from}")
         return source, reader.finish()
 
     def _warn_of_damage(self, source: SnapshotSource) -> None:
@@ -253,18 +254,18 @@ class BackupSource:
         try:
             damaged = recorded_damage(source)
         except (StorageError, VerificationError) as error:
-            self._warnings.append(f"it is unknown whether it was recorded as damaged: {error.why}")
+            self._warnings.append(f"cannot check whether the backup is marked as damaged: {error.why}")
             return
         if damaged is not None:
             self._warnings.append(
-                f"it is recorded as damaged since {damaged.found:%Y-%m-%d}: {damaged.reason}"
+                f"the backup has been marked as damaged since {damaged.found:%Y-%m-%d}: {damaged.reason}"
             )
 
     def explain(self, error: StoredDiffersError) -> ReadingsDifferError:
         """The error after `again` found other bytes. Raises as `read_chunks` if the object itself is bad."""
         assert self._verified is not None  # noqa: S101 - `again` follows `prove`
         read_contents(self._verified)
-        return ReadingsDifferError(error.doing, f"{error.why}, but the stored backup is whole")
+        return ReadingsDifferError(error.doing, f"{error.why}, but the stored backup is intact")
 
     def again(self, stored: Stored, proven: Contents) -> Generator[bytes, None, None]:
         """Read the same object again. Each chunk is compared with the verified data before it is yielded.
@@ -278,12 +279,14 @@ class BackupSource:
             self._context.cancellation.raise_if_cancelled()
             size += len(chunk)
             if size > proven.size:
-                raise StoredDiffersError(doing, f"it goes on behind the {proven.size} bytes of before")
+                raise StoredDiffersError(
+                    doing, f"it is now longer than the {proven.size} bytes that were verified"
+                )
             self._context.reporter.progress(size, proven.size)
             for block in blocks.feed(chunk):
                 if block.sum != self._sums[number]:
                     end = (number + 1) * self._block
-                    why = f"its SHA-256 until byte {end} differs from the first reading"
+                    why = f"its SHA-256 up to byte {end} differs from the first reading"
                     raise StoredDiffersError(doing, why)
                 number += 1
                 if last:
@@ -303,14 +306,14 @@ class BackupSource:
         try:
             yield from snapshot_chunks(self._source, stored, self._context.identities)
         except (ArchiveError, IdentityError) as error:
-            raise StoredDiffersError(doing, "it does not decrypt as in the first reading") from error
+            raise StoredDiffersError(doing, "it no longer decrypts as in the first reading") from error
 
     def _resolve(self) -> tuple[str, Receipt | None]:
         """Find the key of the selected backup, and its receipt."""
         choice, place = self._settings.choice, self._settings.source
         if choice.file:
             if self._trusted and not choice.sha256:
-                self._warnings.append("a file has no signature, so no trusted key vouches for this one")
+                self._warnings.append("a file has no signature, so the trusted keys were not checked")
             return choice.file, None
         assert place is not None  # noqa: S101 - check_backup_choice saw to it
         if choice.key:
@@ -328,10 +331,10 @@ class BackupSource:
         except ReceiptVersionError:
             raise  # a good backup, whose receipt only a newer version can read
         except VerificationError as error:
-            self._warnings.append(f"its receipt is damaged, and ignored: {error.why}")
+            self._warnings.append(f"the backup's receipt is damaged, and was ignored: {error.why}")
             return None
         except ObjectArchivedError:
-            self._warnings.append("its receipt is archived: it is verified by its own checksums alone")
+            self._warnings.append("the backup's receipt is archived, so only its own checksums were verified")
             return None
 
     def _signed_receipt(self, key: str) -> Receipt:
@@ -383,7 +386,7 @@ class BackupSource:
                 self._refuse_unattended(fork, replacement)
                 return backup.key, receipt
             self._context.reporter.report(
-                f"{backup.key} was taken later than its slot, and later than is wanted"
+                f"{backup.key} was skipped: its run was late, and took it after the requested time"
             )
         if damaged:
             raise damaged[0]

@@ -38,7 +38,7 @@ MOST_PATHS = 5000
 _REPLICATION = 2.0
 #: The number of requests in which a load balancer would show the leader.
 _SAMPLES = 12
-_BALANCER = "the leader answers there, too: name each node with --to"
+_BALANCER = "the leader responds there, too: name each node with --to"
 _UNANSWERED = (LeaderError, LeaderLostError)
 
 
@@ -147,7 +147,7 @@ def _check_replication(
     why = f"it is behind the leader, at Raft index {later} of {wanted}"
     if later != own:
         return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=f"{why}, and is catching up")
-    return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and does not catch up", behind=True)
+    return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and is not catching up", behind=True)
 
 
 def check_nodes(
@@ -167,7 +167,7 @@ def check_nodes(
     if not standbys:
         return ()
     if not own:
-        why = "no given address is the leader's alone: name each node with --to"
+        why = "no given address leads only to the leader: name each node with --to"
         return tuple(NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in standbys)
     given = {(node.address, node.ip) for node in nodes}
     asked = [each for each in standbys if (each.address, each.ip) in given]
@@ -175,10 +175,10 @@ def check_nodes(
     comparison = _Comparison(bao, leader, undone(), cancellation)
     checks = [comparison.check(each) for each in (*asked, *map(standby_at, spare))]
     if len(others) > sum(each.why != _BALANCER for each in checks[len(asked) :]):
-        why = "no given address is known to be its own: name each node with --to"
+        why = "none of the given addresses is known to be this node's: name each node with --to"
         checks += [NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in others]
     if not bao.read_own(leader, "sys/leader", login=False).data.get("is_self"):
-        raise LeaderLostError(f"compare the standbys with {leader.address}", "it is not the leader any more")
+        raise LeaderLostError(f"compare the standbys with {leader.address}", "it is no longer the leader")
     first = Standby(name=leader.address, address=leader.address, ip=leader.ip)
     return (NodeCheck(node=first, state=Freshness.FRESH, why="it leads"), *checks)
 
@@ -202,7 +202,7 @@ class _Comparison:
     def _check_connection(self, node: Standby) -> NodeCheck | None:
         """The verdict on a node that cannot be asked alone, or that does not follow the leader."""
         if not node.available:
-            why = "it is sealed, or does not answer as a standby"
+            why = "it is sealed, or does not respond as a standby"
             return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=why)
         for _ in range(_SAMPLES):
             if self._bao.read_own(_at(node), "sys/leader", login=False).data.get("is_self"):
@@ -218,9 +218,9 @@ class _Comparison:
             if own.status == _REDIRECT or same_answer(own, self._ask_leader(path)):
                 continue
             if own.status not in (200, 403, 404):
-                gaps.append(f"it answers {own.status} for {path}")
+                gaps.append(f"it returned {own.status} for {path}")
             elif self._still_differs(node, path, gaps):
-                return Freshness.STALE, f"its own answer for {path} differs from the leader's"
+                return Freshness.STALE, f"its own response for {path} differs from the leader's"
         if gaps:
             more = f" (and {len(gaps) - 1} more)" if gaps[1:] else ""
             return Freshness.NOT_CHECKED, f"no difference was found, but {gaps[0]}{more}"
@@ -240,7 +240,11 @@ class _Comparison:
             if status in (200, 404):
                 yield path
             else:
-                why = "the login may not read" if status == 403 else f"the leader answers {status} for"
+                why = (
+                    "the token lacks permission to read"
+                    if status == 403
+                    else f"the leader returned {status} for"
+                )
                 gaps.append(f"{why} {path}")
         gaps += (f"the restore changed {path}, whose cache cannot be read" for path in uncompared)
         if self._undone is None:

@@ -59,7 +59,7 @@ class Submission:
         if accepted:
             report(Detail("the server accepted the snapshot"))
         else:
-            report("the server's answer was lost: finding out whether it applied the snapshot")
+            report("the server's response was lost: finding out whether it applied the snapshot")
         inventory = proposal.contents.inventory
         return Submitted(
             before=before,
@@ -76,7 +76,7 @@ class Submission:
         leader = self._server.find_leader()
         shown = proposal.leader
         if leader.cluster_id != shown.cluster_id:
-            why = f"{leader.address} belongs to another cluster than {shown.address} did"
+            why = f"{leader.address} belongs to another cluster than {shown.address} did at the confirmation"
             raise RestoreError(self._doing, why)
         if leader.version != shown.version:
             compare_versions(proposal.location, proposal.version, leader.version, force=self._settings.force)
@@ -86,7 +86,7 @@ class Submission:
         lives = self._server.bao.write_marker(leader, watch_seconds + MARKER_RESERVE)
         sample = self._server.sample()
         if not sample.led_by(leader):
-            raise LeaderLostError(f"look at {leader.address}", "it is not the leader any more")
+            raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
         return leader, sample, written + lives - CLOCKS_DIFFER if lives > CLOCKS_DIFFER else 0.0
 
     def _send_past_rate_limit(self, leader: Leader, proposal: Proposal) -> bool:
@@ -99,7 +99,7 @@ class Submission:
                 pause = pause_after_refusal(waited, error.retry_after)
                 if pause is None:
                     raise
-            pause_for_rate_limit(self._context, pause, "a rate limit refuses the snapshot")
+            pause_for_rate_limit(self._context, pause, "the server rate-limited the snapshot")
             waited += pause
 
     def _send(self, leader: Leader, proposal: Proposal) -> bool:

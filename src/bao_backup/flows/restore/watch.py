@@ -92,7 +92,7 @@ def watch_until_known(
             reporter.waiting("the server")
             cancellation.wait(server.retry_policy.pause)
         except InterruptedRunError as error:
-            ended = f"since this run was ended ({error.why})"
+            ended = f"when this run was interrupted ({error.why})"
             raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing) from error
 
 

@@ -117,7 +117,7 @@ def test_what_is_overwritten_by_what_is_shown(site: RestoreWorld) -> None:
         f"This restore overwrites everything in default/prod ({site.cluster.name})",
         f"cluster id     {site.cluster.id}",
         f"server         {site.server.address}, version 2.4.4, 1 node",
-        "unseal keys    afterwards today's unseal keys open it, as before",
+        "unseal keys    unchanged: the current keys will still unseal the server",
         "server seal    shamir, 1 of 1 shares",
         f"backup         file://{site.world.target}/{site.key}",
         f" {len(body)} bytes",
@@ -309,7 +309,7 @@ def test_into_another_server_by_the_document(site: RestoreWorld, fresh: Developm
     assert (answer.code, "RestoreRefused" in answer.complaint) == (4, True)
     answer = site.command("restore", *options, "--force")
     assert (answer.code, "RestoreSealed" in answer.complaint) == (4, True)
-    assert "unseal keys of the time of the backup" in answer.err
+    assert "unseal keys from the time of the backup" in answer.err
     assert fresh.cluster.unseal(fresh.node, site.cluster.unseal_key)
     assert {name: dict(secret.data) for name, secret in fresh.cluster.secrets.items()} == {"x": OLD}
     assert site.data == {"x": NEW, "y": NEW}, "the cluster of the document is as it was"
@@ -348,7 +348,7 @@ def test_the_shells_server_is_enough(site: RestoreWorld, monkeypatch: pytest.Mon
     answer = site.command("restore", *options, config=None)
     assert answer.code == 0, answer.err
     assert site.data == {"x": OLD}
-    needed, back = answer.out.splitlines()[-2:]
+    needed, back, _ = answer.out.splitlines()[-3:]
     assert needed.endswith("put it in BAO_TOKEN")
     assert f"--to {site.server.address}" in back
 
@@ -534,7 +534,7 @@ def test_a_jobs_environment_and_options_do_not_go_together(
 def test_the_way_back_keeps_the_other_options(site: RestoreWorld) -> None:
     """It drops only what was about the restored backup, and the confirmation."""
     options = ("--wait", "7", "--deadline", "9m", "--expect-version", "2.4.4")
-    back = site.command("restore", "--latest", "--yes", *options).out.splitlines()[-1]
+    back = site.command("restore", "--latest", "--yes", *options).out.splitlines()[-2]
     assert " --wait 7" in back
     assert " --deadline 9m" in back
     assert not {"--latest", "--yes", "--expect-version"} & set(back.split())

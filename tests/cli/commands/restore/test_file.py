@@ -53,9 +53,9 @@ def test_what_is_no_snapshot(
         *["--yes", "--no-safety-backup"],
         config=None,
     )
-    code, doing = (1, "read") if reason == "SnapshotPacked" else (6, "prove")
+    code, doing = (1, "read") if reason == "SnapshotPacked" else (6, "verify")
     assert (answer.code, answer.out) == (code, "")
-    assert answer.complaint.startswith(f"bao-backup: {reason}: {doing} some.snap: ")
+    assert answer.complaint.startswith(f"bao-backup: {reason}: cannot {doing} some.snap: ")
     assert why in answer.complaint
     hint = (
         "unpack it" if code == 1 else "this is not a snapshot" if "another" in kind else "get a complete one"

@@ -51,7 +51,7 @@ def test_the_data_from_before_is_recognised(site: RestoreWorld) -> None:
     answer = site.command("restore", "--find-out", "--key", site.key, "--former", safety.rpartition("/")[2])
     assert answer.code == 4
     assert answer.complaint.startswith("bao-backup: RestoreNotApplied: ")
-    assert "it holds the data from before" in answer.complaint
+    assert "it still holds the data from before" in answer.complaint
 
 
 def test_without_the_data_from_before_it_may_be_unknown(site: RestoreWorld) -> None:

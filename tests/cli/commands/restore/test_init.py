@@ -10,7 +10,7 @@ from tests.cli.commands.restore.test_replaced_cluster import fill, lose_all
         (("--unseal-keys", "-"), "--unseal-keys needs --init"),
         (("--init", "--accept-other-keys"), "omit --accept-other-keys"),
         (("--init", "--find-out"), "takes neither --init nor --unseal-keys"),
-        (("--init", "--former", "5c7ad90e"), "leave --former out"),
+        (("--init", "--former", "5c7ad90e"), "remove --former"),
         (("--init", "--unseal-keys", "missing.txt"), "read the unseal keys in missing.txt"),
     ],
 )

@@ -418,7 +418,7 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     """In a condition with every command, and in one warning that an event has room for. The phase stays."""
     hosts = [f"prod-{number}.prod.default.svc" for number in range(count)]
     nodes = tuple(Standby(name=h[:7], address=f"https://{h}:8200", raft_address=f"{h}:8201") for h in hosts)
-    stale = StaleStandbys(nodes=nodes, unseal_with="today's unseal keys", namespace="default")
+    stale = StaleStandbys(nodes=nodes, unseal_with="the current unseal keys", namespace="default")
     world = RestoreWorld()
     sent = encode_result(replace(world.good(), message="long " * 900, stale_standbys=stale))
     assert len(sent) <= LARGEST_RESULT

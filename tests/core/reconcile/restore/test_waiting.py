@@ -95,7 +95,7 @@ def test_waiting(case: str) -> None:
         world.time += MINUTE
     status = world.status()
     assert (status.phase, status.reason) == (RestorePhase.VALIDATING, reason)
-    assert status.message.startswith("it waits: ")
+    assert status.message.startswith("waiting: ")
     assert words in status.message
     condition = status.condition("RestoreComplete")
     assert condition is not None
@@ -137,7 +137,7 @@ def test_a_restore_from_before_the_manager() -> None:
     world.time += DAY
     world.settle()
     assert (world.names, world.status().reason) == ([], "WaitedTooLong")
-    assert world.status().message.startswith("it could not begin")
+    assert world.status().message.startswith("the restore could not start")
 
 
 def test_a_document_from_a_backup_of_kubernetes() -> None:

@@ -40,11 +40,10 @@ from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.resolve.restore_job import restore_problems
-from bao_backup.core.restore.plan import DRY_RUN
 from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP
 from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
 from bao_backup.core.restore.terms import as_options
-from bao_backup.core.run.outcome import NOT_CHECKED
+from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal

@@ -44,13 +44,13 @@ OVERRIDE = "OperationLockOverride"
 COMPLETE = "RestoreComplete"
 CHANGED = "DocumentChanged"
 _CHANGED_MESSAGE = (
-    "the document was changed after it was accepted, and nothing was done: a restore is made once, as it was"
-    " asked for; create a new document"
+    "the document was changed after it was accepted, and nothing was done: a restore cannot be edited;"
+    " create a new document"
 )
 EXPIRED = "WaitedTooLong"
 _EXPIRED_MESSAGE = (
-    "it could not begin within a day of its creation, and nothing was done: it would overwrite what was"
-    " written since then; create a new document if the restore is still wanted"
+    "the restore could not start within a day of its creation, and nothing was done: it would overwrite"
+    " what was written since then; create a new document if the restore is still wanted"
 )
 COPIED = "DocumentCopied"
 _COPIED_MESSAGE = (
@@ -65,8 +65,8 @@ _PRUNED_MESSAGE = (
     " (bao-backup crds), and create a new document, or run bao-backup restore --init without --kubernetes"
 )
 _SUSPENDED_MESSAGE = (
-    ", not by this manager, and keeps the cluster's lock: delete it, after which nobody knows what the server"
-    " took; resumed, it would begin again, and may send the snapshot twice"
+    ", not by this manager, and keeps the cluster's lock: delete it, which leaves the outcome unknown; if"
+    " you resume it, it starts over and may send the snapshot twice"
 )
 
 
@@ -175,7 +175,7 @@ def _accept(
     )
     if not document.ignored:
         return status, begun
-    words = f"the document is valid; without effect here: {', '.join(document.ignored)}"
+    words = f"the document is valid; ignored fields: {', '.join(document.ignored)}"
     condition = _condition(observed, "DocumentValid", "True", "FieldIgnored", words, now)
     status = replace(status, conditions=conditions_with(status.conditions, condition))
     return status, (*begun, RecordEvent(reason="FieldIgnored", message=words, warning=True))
@@ -190,7 +190,7 @@ def _wait(
 ) -> RestoreDecision:
     """Wait without the lock and without a run, so that what it waits for can go on."""
     reported = observed.status.reason == blocked.reason
-    status = replace(status, reason=blocked.reason, message=f"it waits: {blocked.message}")
+    status = replace(status, reason=blocked.reason, message=f"waiting: {blocked.message}")
     status = _not_complete(observed, status, blocked.reason, now)
     if blocked.reason == LOCKED and not reported:
         events += (RecordEvent(reason="OperationLockBlocked", message=blocked.message, warning=True),)

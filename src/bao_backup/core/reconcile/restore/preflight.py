@@ -38,15 +38,13 @@ def _cluster_usable(observed: ObservedRestore, cluster: Observed) -> Blocked | N
     if observed.cluster_document is None:
         problems = describe_problems(observed.cluster_problems)
         words = (
-            f"the OpenBaoCluster {cluster.name} is not valid, nor what this restore needs of it: {problems}"
+            f"the OpenBaoCluster {cluster.name} is invalid in the parts that this restore needs: {problems}"
         )
         return Blocked(reason="ClusterInvalid", message=words)
     if observed.cluster_document.spec.paused:
         return Blocked(reason="Paused", message=f"spec.paused of the OpenBaoCluster {cluster.name} is true")
     if cluster.stopping:
-        return Blocked(
-            reason="ManagerStopping", message="the manager is about to end, and starts no more runs"
-        )
+        return Blocked(reason="ManagerStopping", message="the manager is shutting down")
     return None
 
 
@@ -55,12 +53,12 @@ def _name_free(observed: ObservedRestore) -> Blocked | None:
     if run is None:
         return None
     if not run.ours:
-        words = f"another manager's run has the name {run.name}: remove it, or name the restore otherwise"
+        words = f"another manager's run has the name {run.name}: remove it, or rename the restore"
         return Blocked(reason="AnotherManager", message=words)
     of_whom = f"the run {run.name} of an earlier restore of this name"
     if run.state is RunState.UNFINISHED and not run.held:
         return Blocked(reason="RestoreInProgress", message=f"{of_whom} is not finished")
-    return Blocked(reason="NameTaken", message=f"{of_whom} is removed first")
+    return Blocked(reason="NameTaken", message=f"{of_whom} must be removed first")
 
 
 def _first_in_line(observed: ObservedRestore, cluster: Observed) -> Blocked | None:

@@ -109,7 +109,8 @@ def in_brief(restart: Condition) -> str:
 def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
     """The status and the event after the run disappeared. The restore is never started again."""
     words = (
-        f"the run {restore_run_name(observed.name)} is gone before its end was seen; {_not_known(observed)}"
+        f"the run {restore_run_name(observed.name)} disappeared before it reported a result;"
+        f" {_not_known(observed)}"
     )
     return fail(observed, RestoreUnknownError.reason, _with_way_back(words, observed), now)
 
