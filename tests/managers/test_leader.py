@@ -174,4 +174,4 @@ def test_a_group_that_is_installed_later_is_watched(monkeypatch) -> None:
             await asyncio.gather(managing, return_exceptions=True)
 
     asyncio.run(whole())
-    assert log.getvalue().count("CrdInstalled: openbaoclusters of kubebao.org/v1alpha1 are served now") == 1
+    assert log.getvalue().count("CrdInstalled: openbaoclusters of kubebao.org/v1alpha1 are now served") == 1

@@ -70,7 +70,7 @@ def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):
     with closing(manager):
         health = manager._probe_health(msgspec.convert(document, OpenBaoCluster))
     answers.set()
-    assert (health.ready, f"{site.secrets}: no answer" in health.message) == (False, True)
+    assert (health.ready, f"{site.secrets}: no response" in health.message) == (False, True)
 
 
 def test_a_server_without_tls_blocks_the_backup_with_the_cure(site):

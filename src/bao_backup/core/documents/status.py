@@ -39,7 +39,7 @@ class Condition(Value, frozen=True, kw_only=True):
 
 
 class SuccessfulBackup(Value, frozen=True, kw_only=True):
-    """The last proven backup, from the result of its run."""
+    """The last stored backup, from the result of its run."""
 
     time: Moment
     key: str
