@@ -28,6 +28,7 @@ from bao_backup.core.documents.schema.rules import (
     Same,
 )
 from bao_backup.core.documents.schema.spellings import spellings_of
+from bao_backup.core.documents.schema.struct_info import struct_info
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.values import Value
 
@@ -154,8 +155,7 @@ class _Field(NamedTuple):
 @cache
 def _fields(struct: type[Value]) -> dict[str, _Field]:
     """The fields of a struct, by their names in documents."""
-    described = inspect.type_info(struct)
-    assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+    described = struct_info(struct)
     return {
         field.encode_name: _Field(
             kind=_bare(field.type),

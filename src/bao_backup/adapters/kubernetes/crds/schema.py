@@ -19,6 +19,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.documents.schema.checks import TextRule
 from bao_backup.core.documents.schema.spellings import SIZE_PATTERN, spellings_of
+from bao_backup.core.documents.schema.struct_info import struct_info
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.documents.upkeep import RestoreTestSpec
@@ -73,8 +74,7 @@ class _Walk:
 
     def object(self, struct: type[Value], *, wholly: bool) -> Schema:
         wholly = wholly or struct in _KNOWN_WHOLLY
-        described = inspect.type_info(struct)
-        assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+        described = struct_info(struct)
         schema: Schema = {"description": first_words(struct), "type": "object"}
         if not wholly:
             schema[KEPT] = True

@@ -21,6 +21,7 @@ from bao_backup.core.documents.schema.checks import TextRule
 from bao_backup.core.documents.schema.part import DocumentPart
 from bao_backup.core.documents.schema.scalars import Leaf, any_text, in_words, leaf_of
 from bao_backup.core.documents.schema.spellings import bytes_of
+from bao_backup.core.documents.schema.struct_info import struct_info
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 P = TypeVar("P", bound=DocumentPart)
@@ -169,8 +170,7 @@ class _Field(NamedTuple):
 
 @cache
 def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
-    described = inspect.type_info(kind)
-    assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+    described = struct_info(kind)
     return tuple(
         _Field(
             name=field.name,
@@ -193,16 +193,14 @@ def _fields_to_read(kind: type[DocumentPart], given: frozenset[str]) -> tuple[_F
 @cache
 def parts_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
     """The name of each field in documents -> its type, if it is a part."""
-    described = inspect.type_info(kind)
-    assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+    described = struct_info(kind)
     return {field.encode_name: _part_of(field.type) for field in described.fields}
 
 
 @cache
 def items_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
     """The name of each list in documents -> the type of its items, if they are parts."""
-    described = inspect.type_info(kind)
-    assert isinstance(described, inspect.StructType)  # noqa: S101 - for the type checker
+    described = struct_info(kind)
     bare = {
         field.encode_name: field.type.type if isinstance(field.type, inspect.Metadata) else field.type
         for field in described.fields
