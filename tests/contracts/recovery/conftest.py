@@ -18,6 +18,7 @@ from tests.harness.openbao.logins import TokenIssuer
 from tests.harness.openbao.server_program import PROGRAMS, program
 from tests.harness.postgres import Postgres
 
+from bao_backup.adapters.openbao import route
 from bao_backup.api import Keys, OpenBackup, Server, open_snapshot
 from bao_backup.executor import item_branches
 
@@ -35,7 +36,7 @@ class Filled:
     """An empty server, and the backup of what it had."""
 
     site: Site
-    #: Its Unix socket: with TLS, the probes for a load balancer would take most of a restore's time.
+    #: Its Unix socket: TLS handshakes would take most of a restore's time.
     server: Server
     backup: OpenBackup
     #: By their kinds.
@@ -68,6 +69,8 @@ def servers(request, tmp_path_factory, authority):
             filled[name] = Filled(
                 site, Server((f"unix://{cluster.nodes[0].place.socket}",), site.token), backup, mounts
             )
+        # No socket is a load balancer: `servers/balancers` tests the probes for one.
+        patch.setattr(route, "SAMPLES", 1)
         patch.setattr(
             item_branches, "serve_backup", lambda _source, _keys, binary: nullcontext(throwaways[binary])
         )

@@ -8,6 +8,17 @@ import pytest
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.servers.recovery.accident import Accident
 
+from bao_backup.adapters.openbao import route
+
+
+@pytest.fixture(autouse=True)
+def _one_probe_for_a_balancer(monkeypatch):
+    """Each address here is one node, and 20 TLS handshakes would be most of a restore's work.
+
+    `servers/balancers` tests the probes.
+    """
+    monkeypatch.setattr(route, "SAMPLES", 1)
+
 
 @pytest.fixture
 def accident(openbao, tmp_path, capfd) -> Iterator[Accident]:
