@@ -80,7 +80,6 @@ def pytest_collection() -> None:
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     """Keep the collected tests out of garbage collections, which stop all stand-ins and proxies."""
-    gc.collect()
     gc.freeze()
     gc.enable()
     # Hypothesis asks the collector who holds its generator, and does not see a frozen holder.

@@ -33,6 +33,8 @@ def pytest_configure(config: pytest.Config) -> None:
     """Measure in the process that sees all results: with pytest-xdist, the controller."""
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(_Durations(config), "known-durations")
+        if config.option.durations:
+            config.pluginmanager.register(_SlowestFiles(config.option.durations), "slowest-files")
 
 
 @pytest.hookimpl(trylast=True)
@@ -73,6 +75,22 @@ class _Durations:
         known = {test: took for test, took in cache.get(_NAME, {}).items() if test not in self._seconds}
         now = {test: round(took, 3) for test, took in self._seconds.items() if took > _SLOW}
         cache.set(_NAME, known | now)
+
+
+class _SlowestFiles:
+    """Adds the slowest files to the slowest tests that `--durations` prints."""
+
+    def __init__(self, count: int) -> None:
+        self._count = count
+        self._seconds: Counter[str] = Counter()
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        self._seconds[report.nodeid.partition("::")[0]] += report.duration  # type: ignore[assignment]
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        terminalreporter.write_sep("=", f"slowest files, of {self._seconds.total():.0f}s in all")
+        for file, seconds in self._seconds.most_common(self._count):
+            terminalreporter.write_line(f"{seconds:6.1f}s {file}")
 
 
 if __name__ == "__main__":

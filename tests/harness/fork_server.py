@@ -22,11 +22,29 @@ from multiprocessing.connection import Connection
 from tests.harness import isolation
 
 import bao_backup
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.schema.struct_info import struct_info
 
 #: What the program imports only when it needs it, and needs often.
-LAZY = ("botocore.auth", "botocore.config", "cryptography.hazmat.primitives.ciphers.aead", "zoneinfo")
+LAZY = (
+    "botocore.auth",
+    "botocore.config",
+    "cryptography.hazmat.primitives.ciphers.aead",
+    "zoneinfo",
+    "_strptime",
+)
 #: These load a cloud's library, which takes its metadata address from the variables at the import.
 NOT_YET = ("__main__", "federation", "profile", "token_services", "logins.aws", "logins.azure", "logins.gcp")
+
+
+def prepare():
+    """Do once what nearly every command does first, whatever its arguments and variables."""
+    found = pkgutil.walk_packages(bao_backup.__path__, "bao_backup.")
+    for name in (*LAZY, *(each.name for each in found if not each.name.endswith(NOT_YET))):
+        importlib.import_module(name)
+    if loaded := sys.modules.keys() & {"google.auth", "azure.identity", "botocore.session"}:
+        sys.exit(f"{loaded} would miss each test's variables: add the module that imports it to NOT_YET")
+    struct_info(OpenBaoCluster)
 
 
 def serve(requests):
@@ -102,11 +120,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     gc.disable()
-    found = pkgutil.walk_packages(bao_backup.__path__, "bao_backup.")
-    for name in (*LAZY, *(each.name for each in found if not each.name.endswith(NOT_YET))):
-        importlib.import_module(name)
-    if loaded := sys.modules.keys() & {"google.auth", "azure.identity", "botocore.session"}:
-        sys.exit(f"{loaded} would miss each test's variables: add the module that imports it to NOT_YET")
+    prepare()
     gc.freeze()
     gc.enable()
     if sys.argv[2:]:

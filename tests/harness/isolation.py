@@ -106,8 +106,8 @@ def guard_arguments() -> tuple[str, ...]:
     return (*_log, *_protected)
 
 
-def _audit(event, arguments):
-    if event in _EVENTS and isinstance(arguments[0], str | bytes | os.PathLike):
+def _audit(event, arguments, events=_EVENTS):  # bound here: the hook outlives the module's globals
+    if event in events and isinstance(arguments[0], str | bytes | os.PathLike):
         path = os.fsdecode(arguments[0]).removeprefix("file://").removeprefix("file:")
         if path.startswith(tuple(_protected)) and is_protected(path):
             with open(_log[0], "a") as log:

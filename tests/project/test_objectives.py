@@ -4,51 +4,62 @@ from __future__ import annotations
 
 import ast
 
+import pytest
 from tests.project.tree import ROOT
 
 from bao_backup.core.documents.backup import Objectives
 
 SOURCE = ROOT / "src" / "bao_backup"
 HOME = "core/health/objectives.py"
-MODULES = {str(file.relative_to(SOURCE)): ast.parse(file.read_text()) for file in SOURCE.rglob("*.py")}
 
 
-def using(*names):
+@pytest.fixture(scope="module")
+def modules():
+    """The syntax tree of each module of the source."""
+    return {str(file.relative_to(SOURCE)): ast.parse(file.read_text()) for file in SOURCE.rglob("*.py")}
+
+
+def using(modules, *names):
     """The modules that read one of these attributes or names."""
     return {
         module
-        for module, tree in MODULES.items()
+        for module, tree in modules.items()
         for node in ast.walk(tree)
         if isinstance(getattr(node, "ctx", None), ast.Load)
         and getattr(node, "attr", getattr(node, "id", "")) in names
     }
 
 
-def test_only_one_module_reads_the_objectives():
+def test_only_one_module_reads_the_objectives(modules):
     """Beside the one that tells a scrub what to read. `maxAge` is also a rule of retention."""
     fields = set(Objectives.__struct_fields__) - {"max_age"}
-    assert using(*fields) == {HOME, "core/resolve/run.py"}
+    assert using(modules, *fields) == {HOME, "core/resolve/run.py"}
     attributes = {
         module
-        for module, tree in MODULES.items()
+        for module, tree in modules.items()
         for node in ast.walk(tree)
         if isinstance(node, ast.Attribute) and node.attr == "objectives"
     }
     assert attributes == {HOME, "core/resolve/run.py"}
-    assert using("backup_deadline") == {HOME}
+    assert using(modules, "backup_deadline") == {HOME}
 
 
-def test_whoever_calls_something_overdue_has_asked_it():
+def test_whoever_calls_something_overdue_has_asked_it(modules):
     """By the function, or by a module that passes on its answer."""
-    judges = using("judge_objectives")
+    judges = using(modules, "judge_objectives")
     assert judges >= {"core/health/cluster.py", "core/health/target.py", "core/health/verdict.py"}
     told = {"core/health/backups.py", "core/health/upkeep.py"}  # `cluster.py` gives them the deadlines
     finders = {
         module
-        for module, tree in MODULES.items()
+        for module, tree in modules.items()
         for node in ast.walk(tree)
         if isinstance(node, ast.Call) and ast.unparse(node.func) == "found"
         if "overdue" in ast.unparse(node.args[0]).lower()
     }
     assert finders - judges == told
-    assert using("Deadline") - judges <= {HOME, "core/health/deadlines.py", "core/health/fleet.py", *told}
+    assert using(modules, "Deadline") - judges <= {
+        HOME,
+        "core/health/deadlines.py",
+        "core/health/fleet.py",
+        *told,
+    }

@@ -2,29 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 #: What people write in, at the root and below.
 FOLDERS = ("src", "tests", "docs", "bench", "demo", "deploy", "changes", ".github", ".devcontainer")
-KINDS = {".md", ".py", ".toml", ".yaml", ".yml", ".json"}
+KINDS = {".md", ".py", ".toml", ".yaml", ".yml", ".json", "Makefile"}
 #: Recorded from servers and from tools, word for word.
 RECORDED = (ROOT / "tests" / "data", ROOT / "tests" / "harness" / "packages")
 
 
-def text_files() -> Iterator[tuple[Path, str]]:
+def text_files(kinds: Container[str] = KINDS) -> Iterator[tuple[Path, str]]:
     """Each file with its text, except this folder's tests, which contain forbidden text on purpose."""
-    found = [path for path in ROOT.iterdir() if path.is_file()]
-    found += [path for folder in FOLDERS for path in (ROOT / folder).rglob("*") if path.is_file()]
-    for path in sorted(found):
-        if (path.suffix in KINDS or path.name == "Makefile") and not _is_left_out(path):
+    found = [*ROOT.iterdir(), *(path for folder in FOLDERS for path in (ROOT / folder).rglob("*"))]
+    for path in sorted(path for path in found if (path.suffix or path.name) in kinds):
+        if path.is_file() and not _is_left_out(path):
             yield path, path.read_text(encoding="utf-8")
 
 
 def pages() -> Iterator[tuple[Path, str]]:
     """Each page of Markdown with its text."""
-    return ((path, text) for path, text in text_files() if path.suffix == ".md")
+    return text_files({".md"})
 
 
 def _is_left_out(path: Path) -> bool:

@@ -8,6 +8,7 @@ import sys
 import threading
 from pathlib import Path
 
+from tests.harness import trust
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import RaftNode
 from tests.harness.page import Terminal
@@ -34,6 +35,7 @@ class Console:
         login = {"CACERT": str(cluster.ca_file), "TOKEN": cluster.root_token}
         path = f"{folder / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}"
         variables = {"PATH": path, "HOME": str(folder), "LANG": "C.UTF-8", "TERM": "dumb", "NO_COLOR": "1"}
+        variables |= trust.OF_TESTS
         self.terminal = Terminal(folder / "pasted", variables | cluster.program.variables(login))
 
     def go_to(self, node: RaftNode) -> None:

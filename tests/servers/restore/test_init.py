@@ -17,6 +17,8 @@ from tests.terminal.keyboard import Keyboard
 
 from bao_backup import api
 
+pytestmark = pytest.mark.servers
+
 KEPT = {"password": "kept"}
 
 
