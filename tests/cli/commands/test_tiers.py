@@ -124,7 +124,7 @@ def test_a_thawed_backup_is_restored_without_its_receipt(world, server, command,
     bucket.thawed = {site.key: True}
     assert f"--key {site.key} needs no receipt" in command("restore", "--latest", "--yes").complaint
     answer = command("restore", "--key", site.key, "--yes", "--no-safety-backup")
-    assert (answer.code, "its receipt is archived" in answer.err) == (0, True), answer.err
+    assert (answer.code, "backup's receipt is archived" in answer.err) == (0, True), answer.err
     assert "y" not in site.data
 
 

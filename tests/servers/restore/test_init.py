@@ -113,7 +113,7 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
     first, *others = cluster.addresses
-    headline, *rest = ended.out.splitlines()
+    *rest, headline = ended.out.splitlines()
     assert headline.endswith(f"is restored: {first} leads the cluster {lost.cluster_id}")
     assert rest == [f"{address} has joined, and is unsealed" for address in others]
     assert "not checked: secrets, logins" in ended.err

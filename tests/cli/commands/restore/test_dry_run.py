@@ -1,6 +1,8 @@
 """`restore --dry-run` does every check of the restore, and changes nothing."""
 
 import pytest
+import yaml
+from pyrage import x25519
 from tests.cli.commands.restore.world import NEW
 
 from bao_backup import api
@@ -94,3 +96,20 @@ def test_the_api_plans_a_restore(site):
     proposal = api.open_catalogue(site.world.target.as_uri(), "default/prod").plan_restore("latest", server)
     assert (proposal.stored.key, everything(site)) == (site.key, before)
     assert site.data == {"x": NEW, "y": NEW}
+
+
+def test_an_encrypted_copy_stands_in_for_a_damaged_backup(site):
+    """It needs the identity as the restore does, and neither target is changed."""
+    identity, key_file = x25519.Identity.generate(), site.world.folder / "identity"
+    key_file.write_text(str(identity))
+    (far := site.world.folder / "far").mkdir()
+    target = {"provider": "file", "path": str(far), "encryption": {"recipients": [str(identity.to_public())]}}
+    document = next(yaml.safe_load_all(site.world.config.read_text()))
+    document["spec"]["backup"]["secondaryTargets"] = [{"name": "far", "target": target}]
+    site.world.configure(document)
+    assert site.command("copy", "--into", "far").code == 0
+    damage(site)
+    before = everything(site)
+    assert site.command("restore", "latest", "--dry-run").code != 0
+    dry = site.command("restore", "latest", "--dry-run", "--json", "--identity", str(key_file))
+    assert (dry.code, dry.json["sourceTarget"], everything(site)) == (0, "far", before), dry.err
