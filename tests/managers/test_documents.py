@@ -140,11 +140,11 @@ def test_other_kinds(here: Site, runtime: LocalRuntime) -> None:
 def test_unreadable_file(here: Site, runtime: LocalRuntime) -> None:
     """While a file cannot be read, its clusters keep their documents, and report it."""
     runtime.take_documents([here.document(), here.document("other")], [])
-    runtime.take_documents([here.document("other")], ["read clusters.yaml: it is not YAML"])
+    runtime.take_documents([here.document("other")], ["read clusters.yaml: invalid YAML"])
     assert schedule_of(runtime) == SELDOM
     assert "invalid YAML" in see(runtime).problems[0].expected
     assert see(runtime, "default/other").problems == ()
-    assert runtime.database.complaints() == ("read clusters.yaml: it is not YAML",)
+    assert runtime.database.complaints() == ("read clusters.yaml: invalid YAML",)
     runtime.take_documents([here.document(), here.document("other")], [])
     assert see(runtime).problems == ()
     assert runtime.database.complaints() == ()
@@ -155,7 +155,7 @@ def test_unreadable_file_over_a_restart(here: Site) -> None:
     with closing(here.runtime()) as runtime:
         runtime.take_documents([here.document(schedule=SECOND)], [])
     with closing(here.runtime()) as runtime:
-        runtime.take_documents([], ["read clusters.yaml: it is not YAML"])
+        runtime.take_documents([], ["read clusters.yaml: invalid YAML"])
         assert schedule_of(runtime) == SECOND
         assert runtime.managed() == {UID}
 

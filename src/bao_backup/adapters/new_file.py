@@ -38,7 +38,7 @@ def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
             if option
             else "choose another name, or move the existing file"
         )
-        raise ConfigurationError(doing, "it exists already", hint=hint)
+        raise ConfigurationError(doing, "the file already exists", hint=hint)
 
 
 @contextmanager

@@ -192,6 +192,6 @@ def test_a_socks_proxy_that_speaks_something_else(monkeypatch, tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=serve, daemon=True).start()
         monkeypatch.setenv("BAO_PROXY_ADDR", f"socks5://me:secret@127.0.0.1:{listener.getsockname()[1]}")
-        with pytest.raises(LeaderError, match=r"from BAO_PROXY_ADDR refuses .*SOCKS5") as caught:
+        with pytest.raises(LeaderError, match=r"from BAO_PROXY_ADDR refused .*SOCKS5") as caught:
             HttpBao(settings_for("http://bao.test:8200", folder=tmp_path)).find_leader()
     assert "secret" not in caught.value.message

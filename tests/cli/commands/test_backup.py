@@ -58,7 +58,7 @@ def test_while_somebody_restores_no_backup_begins(
         for more in ([], ["--state", str(state)]):
             answer = command("backup", *more)
             assert answer.code == 1
-            assert f"the process {os.getpid()} is restoring the cluster" in answer.complaint
+            assert f"process {os.getpid()} is restoring the cluster" in answer.complaint
         assert world.files() == set()
         assert command("backup", "--state", str(world.folder)).code == 0, "another manager's"
     assert command("backup", "--state", str(state)).code == 0

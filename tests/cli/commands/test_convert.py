@@ -59,7 +59,9 @@ def test_nothing_is_overwritten(command: Command, world: World) -> None:
         f'[local_storage]\npath = "{world.target}"\n'
     )
     answer = command("convert", "old.toml", "--file", str(world.config), config=None)
-    assert answer.complaint.endswith("it exists already; choose another name, or move the existing file")
+    assert answer.complaint.endswith(
+        "the file already exists; choose another name, or move the existing file"
+    )
     assert command("convert", "old.toml", "--file", NEW, config=None).code == 0
     secret = world.folder / "secrets" / "vault-login" / "secret_id"
     secret.write_text("another\n")

@@ -65,7 +65,7 @@ def test_a_file_that_is_there_stays(command: Command, world: World, place: Path)
     file.write_text("mine")
     answer = command("download", "latest", str(file))
     assert (answer.code, file.read_text()) == (1, "mine")
-    assert "it exists already; choose another name, or use --overwrite" in answer.complaint
+    assert "the file already exists; choose another name, or use --overwrite" in answer.complaint
     flip(world.target / key, -20)
     assert command("download", "latest", str(file), "--overwrite").code == 6
     assert file.read_text() == "mine"

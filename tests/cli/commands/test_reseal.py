@@ -96,7 +96,7 @@ def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, 
     subprocess.run([*gpg, "--quick-generate-key", "other@example", "future-default"], check=True)
     public.write_bytes(subprocess.run([*gpg, "--export"], check=True, capture_output=True).stdout)
     two = command("reseal", str(GENUINE), "--unseal-keys", str(keys), *one, config=None)
-    assert "has 2 keys" in two.complaint
+    assert "contains 2 keys" in two.complaint
 
 
 @pytest.mark.parametrize(
@@ -108,11 +108,17 @@ def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, 
         ),
         (("--shares", "2", "--threshold", "3", "--file", "x"), "a threshold of 3 for 2 keys"),
         (THREE, "exactly one of --file and --into is required"),
-        ((*THREE, "--file", "keys"), "it exists already"),
+        ((*THREE, "--file", "keys"), "the file already exists"),
         ((*THREE, "--file", "x", "--recipient", "nobody"), "there are 1 recipients for 3 keys"),
-        ((*THREE, "--file", "x", *("--recipient", "./nobody.asc") * 3), "there is no file ./nobody.asc"),
+        (
+            (*THREE, "--file", "x", *("--recipient", "./nobody.asc") * 3),
+            "the file ./nobody.asc does not exist",
+        ),
         ((*THREE, "--file", "x", "--encrypt-to", AGE), "--file writes an unencrypted snapshot"),
-        ((*THREE, "--file", "x", *("--recipient", f"{AGE},{OTHER_AGE}") * 3), "one --recipient has 2 keys"),
+        (
+            (*THREE, "--file", "x", *("--recipient", f"{AGE},{OTHER_AGE}") * 3),
+            "one --recipient contains 2 keys",
+        ),
         ((*THREE, "--into", "file:///tmp"), "--into needs a stored backup"),
     ],
 )

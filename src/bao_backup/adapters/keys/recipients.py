@@ -16,7 +16,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import shown_name
 
 _KEY_PREFIXES = ("age1", "ssh-")
-_ONE_EACH = "each new key is for one person: give --recipient once for each, with one public key"
+_ONE_EACH = "each new key is for one person: pass --recipient once per person, with one public key each"
 _DOING = "encrypt the new unseal keys"
 
 
@@ -39,7 +39,7 @@ def encrypt_to(recipient: str, text: str) -> str:
 def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
     key, *more = read_recipients([recipient], "--recipient")
     if more:
-        raise ConfigurationError(_DOING, f"one --recipient has {1 + len(more)} keys", hint=_ONE_EACH)
+        raise ConfigurationError(_DOING, f"one --recipient contains {1 + len(more)} keys", hint=_ONE_EACH)
     encrypted: bytes = pyrage.encrypt(text, [parse_recipient(key)])
     return encrypted
 
@@ -47,16 +47,16 @@ def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
 def _encrypt_by_pgp(recipient: str, text: bytes) -> bytes:
     """Encrypt with gpg. The text goes through a pipe, never through a file or an argument."""
     if not os.path.isfile(recipient):
-        hint = "name a file with a PGP public key, or an age or SSH public key"
-        raise ConfigurationError(_DOING, f"there is no file {shown_name(recipient)}", hint=hint)
+        hint = "pass a file with a PGP public key, or an age or SSH public key"
+        raise ConfigurationError(_DOING, f"the file {shown_name(recipient)} does not exist", hint=hint)
     with tempfile.TemporaryDirectory() as home:
         listed = _gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout
         done = _gpg(home, "--trust-model", "always", "--recipient-file", recipient, "--encrypt", text=text)
     if done.returncode != 0:
-        raise ConfigurationError(_DOING, f"gpg does not take the key in {shown_name(recipient)}")
+        raise ConfigurationError(_DOING, f"gpg rejected the key in {shown_name(recipient)}")
     # gpg takes the first key of a file, and drops the others without a word.
     if (count := sum(line.startswith(b"pub:") for line in listed.splitlines())) > 1:
-        raise ConfigurationError(_DOING, f"{shown_name(recipient)} has {count} keys", hint=_ONE_EACH)
+        raise ConfigurationError(_DOING, f"{shown_name(recipient)} contains {count} keys", hint=_ONE_EACH)
     return done.stdout
 
 

@@ -99,7 +99,7 @@ class RestoreLocks:
         if claim is None:
             return ""
         pid = claim.claimed_by()
-        return f"the process {pid}" if pid else "another process"
+        return f"process {pid}" if pid else "another process"
 
     @contextmanager
     def hold(self, now: datetime) -> Iterator[None]:
