@@ -192,7 +192,7 @@ def test_a_result_of_a_failure(command: Command, world: World, tmp_path: Path) -
     result = decode_result(file.read_bytes())
     assert result is not None
     assert (result.outcome, result.reason, result.exit_code) == ("Failed", "NoLeader", 3)
-    assert result.message.startswith("leader: find the active node of the cluster: ")
+    assert result.message.startswith("leader: cannot find the active node of the cluster: ")
     world.config.write_text("kind: [")
     assert command("check", "--result", str(file)).code == 1
     result = decode_result(file.read_bytes())

@@ -270,7 +270,7 @@ def test_a_refusal_is_told(bucket: Bucket, token_file: Path, variables: Set) -> 
     bucket.override = refused("AccessDenied", 403)
     error = refusal(opened(bucket, role=ROLE, role_token_file=str(token_file)), StorageLoginError)
     assert error.doing == f"log in to s3://backups as {ROLE} via {bucket.url}/"
-    assert error.why == "the role was denied (403 AccessDenied)"
+    assert error.why == "permission to assume the role was denied (403 AccessDenied)"
     assert bucket.signers == []
 
 
