@@ -1,0 +1,62 @@
+"""Every text of the source that a user can see, for the tests that read them all."""
+
+import ast
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+import bao_backup
+
+PACKAGE = Path(bao_backup.__file__).parent
+#: Stands for whatever an f-string inserts.
+VALUE = "VALUE"
+
+
+class Text(NamedTuple):
+    """A string of the source."""
+
+    #: Below the package: "cli/program.py"
+    file: str
+    line: int
+    text: str
+
+    def __str__(self):
+        return f"{self.file}:{self.line}: {self.text}"
+
+
+@cache
+def source_texts() -> tuple[Text, ...]:
+    """All strings, and the docstrings that click prints as help. Other docstrings are left out."""
+    return tuple(
+        Text(file.relative_to(PACKAGE).as_posix(), node.lineno, _text_of(node))
+        for file in sorted(PACKAGE.rglob("*.py"))
+        for node in _strings(ast.parse(file.read_text("utf-8")))
+    )
+
+
+def _strings(node: ast.AST) -> Iterator[ast.Constant | ast.JoinedStr]:
+    if isinstance(node, ast.JoinedStr):
+        yield node
+        for part in node.values:
+            if isinstance(part, ast.FormattedValue):
+                yield from _strings(part.value)
+    elif isinstance(node, ast.Constant):
+        if isinstance(node.value, str):
+            yield node
+    else:
+        for child in ast.iter_child_nodes(node):
+            is_docstring = isinstance(child, ast.Expr) and isinstance(child.value, ast.Constant)
+            if not is_docstring or _is_command(node):
+                yield from _strings(child)
+
+
+def _is_command(node: ast.AST) -> bool:
+    decorators = getattr(node, "decorator_list", ())
+    return any(".command(" in text or ".group(" in text for text in map(ast.unparse, decorators))
+
+
+def _text_of(node: ast.Constant | ast.JoinedStr) -> str:
+    if isinstance(node, ast.Constant):
+        return node.value
+    return "".join(part.value if isinstance(part, ast.Constant) else VALUE for part in node.values)

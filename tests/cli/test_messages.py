@@ -1,0 +1,118 @@
+"""Holds every message of the source to the command tree, and to what an installation has."""
+
+import re
+from functools import cache
+
+import click
+import pytest
+from tests.cli.source_texts import source_texts
+
+from bao_backup.cli.aliases import JSON, LATEST
+from bao_backup.cli.printed_commands import find_command, options_by_name
+from bao_backup.cli.program import program
+from bao_backup.core.errors import terms as cluster_terms
+from bao_backup.core.restore import terms as restore_terms
+
+pytestmark = pytest.mark.thorough
+
+MENTION = re.compile(r"(?<![\w/.=-])bao-backup (?=[a-z])")
+OPTION = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*(?![\w*-])")
+OTHER_PROGRAM = re.compile(
+    r"(?<![\w/.-])(?:age|apprise|aws|az|bao|gcloud|gpg|helm|kubectl|pipx?|s3cmd|systemctl|uv|vault) [a-z-]"
+)
+END_OF_COMMAND = re.compile(rf"[;|,()]|\. |(?<!\\)\n|{MENTION.pattern}|{OTHER_PROGRAM.pattern}")
+#: The words that follow the program's name where it is the subject or the object of a sentence.
+PROSE = {
+    *("and", "as", "backs", "checks", "closed", "configuration", "deleted", "did"),
+    *("documents", "does", "has", "image", "may", "never", "offline", "on"),
+    *("reads", "requires", "run", "supports", "that", "with", "wrote"),
+}
+#: These print scripts for the clouds' programs, in pieces, or read the options of other backup tools.
+SCRIPTS_OF_OTHER_PROGRAMS = ("core/policies/", "core/convert/", "/tiers.py")
+
+
+def options_of(command):
+    """The spellings that a command accepts, with aliases."""
+    return {*options_by_name(command), "--help", JSON, LATEST}
+
+
+@cache
+def all_options(command=program):
+    """The options of a command and of all commands below it."""
+    names = command.list_commands(click.Context(command)) if isinstance(command, click.Group) else ()
+    below = (command.get_command(click.Context(command), name) for name in names)
+    return options_of(command).union(*map(all_options, below))
+
+
+def mistakes_in_commands(text):
+    """The commands, and the options of commands, that the text names and the program lacks."""
+    for mention in MENTION.finditer(text):
+        line = END_OF_COMMAND.split(text[mention.end() :], maxsplit=1)[0]
+        words = re.findall(r"[\w-]+", line)
+        path, command = find_command(program, words)
+        if not path:
+            yield from {*words[:1]} - PROSE - {"help", "version"}
+        elif isinstance(command, click.Group) and re.match(r" [a-z]", line.removeprefix(" ".join(path))):
+            yield from {words[len(path)]} - PROSE
+        elif not isinstance(command, click.Group):
+            yield from set(OPTION.findall(line.partition(" -- ")[0])) - options_of(command)
+
+
+def unknown_options(text):
+    """The options that no command has. Those after the name of another program are its own."""
+    for clause in re.split(r"; |(?<!\\)\n", text):
+        ours = OTHER_PROGRAM.split(clause, maxsplit=1)[0]
+        yield from set(OPTION.findall(ours)) - all_options()
+
+
+@pytest.mark.parametrize(
+    ("text", "mistakes"),
+    [
+        ("run bao-backup verify --all; then bao-backup secrets list --config FILE", []),
+        ("upgrade to the bao-backup that wrote it", []),
+        ("bao-backup policy server | bao policy write --format json", []),
+        ("run bao-backup verfy --all", ["verfy"]),
+        ("run bao-backup secrets lst", ["lst"]),
+        ("run bao-backup list --config FILE --overwrite", ["--overwrite"]),
+    ],
+)
+def test_the_check_finds_mistakes(text, mistakes):
+    """Prose and the options of other programs are no mistakes."""
+    assert list(mistakes_in_commands(text)) == mistakes
+
+
+def test_every_command_that_a_message_names_exists_with_its_options():
+    """Hints and the examples in help texts alike."""
+    texts = [text for text in source_texts() if MENTION.search(text.text)]
+    assert len(texts) > 150
+    assert [(word, str(text)) for text in texts for word in mistakes_in_commands(text.text)] == []
+
+
+def test_every_option_that_a_message_names_exists():
+    """A string without a space is no sentence: it is an argument for another program."""
+    assert list(unknown_options("add --forse, or run helm upgrade --reuse-values")) == ["--forse"]
+    sentences = [
+        text
+        for text in source_texts()
+        if " " in text.text and not any(part in text.file for part in SCRIPTS_OF_OTHER_PROGRAMS)
+    ]
+    assert [(option, str(text)) for text in sentences for option in unknown_options(text.text)] == []
+
+
+def test_no_message_cites_a_page_of_the_manual():
+    """A wheel and the image have no docs folder."""
+    assert [str(text) for text in source_texts() if re.search(r"\bdocs/|\w\.md\b", text.text)] == []
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        *cluster_terms._ALTERNATIVES,
+        *cluster_terms._OF_DRILLS,
+        *restore_terms._FOR_DOCUMENTS,
+    ],
+)
+def test_every_phrase_that_is_translated_for_documents_is_in_a_message(pattern):
+    """Otherwise a reworded hint would name options to somebody who wrote a document."""
+    texts = (text.text for text in source_texts() if not text.file.endswith("/terms.py"))
+    assert any(re.search(pattern, f"; {text}") for text in texts)
